@@ -174,3 +174,21 @@ func plain(d Definition) Definition {
 	}
 	return d
 }
+
+// adder returns a function that appends definitions, for a class whose properties all belong to one group.
+func (out *defs) adder(group string) func(name string, t Type, imp Importance, dflt *string, display, doc string, c check) {
+	return func(name string, t Type, imp Importance, dflt *string, display, doc string, c check) {
+		*out = append(*out, Definition{
+			Name:        name,
+			Type:        t,
+			Importance:  imp,
+			Default:     dflt,
+			Group:       group,
+			Order:       len(*out) + 1,
+			Width:       WidthMedium,
+			DisplayName: display,
+			Doc:         doc,
+			check:       c,
+		})
+	}
+}

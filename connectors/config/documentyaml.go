@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 var (
@@ -141,16 +143,16 @@ func appendJSON(dst []byte, n *yaml.Node) []byte {
 		return appendLiteral(dst, n.Value)
 	}
 
-	return appendQuoted(dst, n.Value)
+	return jsontext.AppendReadable(dst, n.Value)
 }
 
 // appendLiteral appends a JSON string in the spelling that Document.Literal recognizes.
 func appendLiteral(dst []byte, s string) []byte {
 	first, size := utf8.DecodeRuneInString(s)
 	if s == "" || first > 0xffff { // Neither is a file or a number.
-		return appendQuoted(dst, s)
+		return jsontext.AppendReadable(dst, s)
 	}
-	return fmt.Appendf(dst, `"\u%04x%s`, first, appendQuoted(nil, s[size:])[1:])
+	return fmt.Appendf(dst, `"\u%04x%s`, first, jsontext.AppendReadable(nil, s[size:])[1:])
 }
 
 // appendMembers appends the members of a mapping that have not been seen, each with a comma, and then those that << merges into it.
@@ -167,7 +169,7 @@ func appendMembers(dst []byte, n *yaml.Node, seen map[string]bool) []byte {
 				merged = append(merged, value)
 			} else if !seen[key.Value] {
 				seen[key.Value] = true
-				dst = append(appendJSON(append(appendQuoted(dst, key.Value), ':'), value), ',')
+				dst = append(appendJSON(append(jsontext.AppendReadable(dst, key.Value), ':'), value), ',')
 			}
 		}
 	}
@@ -176,13 +178,4 @@ func appendMembers(dst []byte, n *yaml.Node, seen map[string]bool) []byte {
 		dst = appendMembers(dst, m, seen)
 	}
 	return dst
-}
-
-// appendQuoted appends a JSON string in which <, > and & stay readable.
-func appendQuoted(dst []byte, s string) []byte {
-	b := bytes.NewBuffer(dst)
-	e := json.NewEncoder(b)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(s) // a string always encodes
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }

@@ -2,9 +2,9 @@ package config
 
 import (
 	"fmt"
-	"strings"
 
 	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // EventKeys locates the keys that encrypt the personal data of an event store.
@@ -18,18 +18,8 @@ type EventKeys struct {
 // leastMaster is the minimum number of characters in a master key.
 const leastMaster = 32
 
-func splitMasters(text string) (out []string) {
-	for one := range strings.SplitSeq(text, ",") {
-		one = strings.TrimSpace(one)
-		if one != "" {
-			out = append(out, one)
-		}
-	}
-	return out
-}
-
 func masterKeys(v value) string {
-	for _, one := range splitMasters(v.text) {
+	for _, one := range textfile.List(v.text) {
 		if len(one) < leastMaster {
 			return fmt.Sprintf("A master key must have at least %d characters, and should be random: openssl rand -base64 32 generates one",
 				leastMaster)

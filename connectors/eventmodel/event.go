@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // The headers of an event's record.
@@ -59,13 +61,11 @@ func ParseKey(key string) (aggregateType, aggregateID string, ok bool) {
 func (e *Event) Encode() ([]byte, error) {
 	x := *e
 	x.Data, x.Metadata = object(x.Data), object(x.Metadata)
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(&x); err != nil {
+	value, err := jsontext.MarshalReadable(&x)
+	if err != nil {
 		return nil, fmt.Errorf("event %s of %s: %w", e.Type, Key(e.AggregateType, e.AggregateID), err)
 	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
+	return value, nil
 }
 
 func object(data json.RawMessage) json.RawMessage {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // A path names members of an event's data: email, or address.street for a member of an object. It passes through lists, so
@@ -21,15 +23,7 @@ func membersOf(data json.RawMessage) (m members, err error) {
 	return m, err
 }
 
-func (m members) encode() (json.RawMessage, error) { return encodeJSON(m) }
-
-func encodeJSON(v any) (json.RawMessage, error) {
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	err := enc.Encode(v)
-	return bytes.TrimSpace(b.Bytes()), err
-}
+func (m members) encode() (json.RawMessage, error) { return jsontext.MarshalReadable(m) }
 
 // replacer returns the value that takes the place of another.
 type replacer func(json.RawMessage) (json.RawMessage, error)
@@ -86,7 +80,7 @@ func replaceIn(v json.RawMessage, path string, with replacer) (_ json.RawMessage
 	if err != nil || !found {
 		return v, false, err
 	}
-	v, err = encodeJSON(whole)
+	v, err = jsontext.MarshalReadable(whole)
 	return v, true, err
 }
 

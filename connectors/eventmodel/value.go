@@ -15,6 +15,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // appendJSON appends the value of an expression as JSON. Members are sorted by name, and a double remains one when it
@@ -98,11 +99,8 @@ func appendJSON(dst []byte, v ref.Val) ([]byte, error) {
 }
 
 func appendText(dst []byte, s string) []byte {
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	_ = enc.Encode(s) // a text has no error
-	return append(dst, bytes.TrimSuffix(b.Bytes(), []byte("\n"))...)
+	quoted, _ := jsontext.MarshalReadable(s) // a text has no error
+	return append(dst, quoted...)
 }
 
 // kindOfColumn returns the kind of a column with values of a type. It is Void if the type depends on the data. ok is

@@ -241,7 +241,7 @@ func (w *Writer) Add(ctx context.Context, topic string, records ...connectors.Re
 	for i := range records {
 		p := partitions[0]
 		if key := records[i].Key; key != nil && len(partitions) > 1 {
-			p = partitions[int(murmur2(key)&0x7fffffff)%len(partitions)]
+			p = partitions[connectors.PartitionOfKey(key, len(partitions))]
 		}
 
 		if p.open.count == 0 {

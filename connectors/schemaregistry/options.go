@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/auth/awsid"
 	"sluice.io/sluice/internal/auth/oauth"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // options are the addresses and credentials of a registry.
@@ -118,12 +119,7 @@ func (o *options) addresses(key, list string) error {
 		return wrong(key, "set the URL of the schema registry")
 	}
 
-	for part := range strings.SplitSeq(list, ",") {
-		part = strings.TrimSpace(part)
-		if part == "" {
-			continue
-		}
-
+	for _, part := range textfile.List(list) {
 		u, err := url.Parse(part)
 		if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			shown := part

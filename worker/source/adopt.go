@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/source/checkpoint"
 )
 
@@ -121,7 +122,7 @@ func importInto(ctx context.Context, c Config, from checkpoint.Checkpoint, store
 		return err
 	}
 	if inKafka.head.Log != 0 && inKafka.head.Log != ours.head.Log {
-		return invalidf("topic %s contains the progress of another source named %s: delete the topic if that source no longer exists",
+		return class.Invalidf("topic %s contains the progress of another source named %s: delete the topic if that source no longer exists",
 			ProgressTopic(name), name)
 	}
 	if err := checkEmpty(ctx, c, topics); err != nil {
@@ -152,7 +153,7 @@ func checkEmpty(ctx context.Context, c Config, topics []string) error {
 
 		for _, o := range offsets {
 			if o.End > 0 {
-				return invalidf("topic %s already has records, which would be mixed with the changes of source %s: delete the topic if "+
+				return class.Invalidf("topic %s already has records, which would be mixed with the changes of source %s: delete the topic if "+
 					"nothing needs it, or use another Kafka cluster", topic, c.Options.Name)
 			}
 		}

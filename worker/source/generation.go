@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/capture"
-	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/lakeformat/logpos"
 )
 
@@ -179,7 +179,7 @@ func (c *copier) describe(ctx context.Context, t *table, scan capture.Scan, d lo
 
 	for part := range partitions {
 		d.Part = part
-		inPart := func(key []byte) bool { return kafka.PartitionOfKey(key, partitions) == part }
+		inPart := func(key []byte) bool { return connectors.PartitionOfKey(key, partitions) == part }
 		messages, err := s.encoder.Describe(t.Topic, scan.Table(), scan.Origin(), c.commit, d, inPart)
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/worker/class"
 )
 
 // Offsets returns the stored position of a source, or nil if it has none.
@@ -73,7 +74,7 @@ func SetOffsets(ctx context.Context, c Config, offset map[string]any) error {
 func positionOf(ctx context.Context, c Config, offset map[string]any) (at capture.Position, log uint64, err error) {
 	text, err := json.Marshal(offset)
 	if err != nil {
-		return at, 0, invalidf("the offset is not JSON: %v", err)
+		return at, 0, class.Invalidf("the offset is not JSON: %v", err)
 	}
 
 	if _, ours := offset["commit"]; ours {
@@ -82,7 +83,7 @@ func positionOf(ctx context.Context, c Config, offset map[string]any) (at captur
 			Log uint64 `json:"log,string"`
 		}
 		if err := json.Unmarshal(text, &o); err != nil || o.Log == 0 || o.Log >= 1<<40 {
-			return at, 0, invalidf(`this is not a source offset: pass the "offset" field from GET /connectors/%s/offsets unchanged`,
+			return at, 0, class.Invalidf(`this is not a source offset: pass the "offset" field from GET /connectors/%s/offsets unchanged`,
 				c.Options.Name)
 		}
 		return o.Position, o.Log, nil
@@ -103,7 +104,7 @@ func positionOf(ctx context.Context, c Config, offset map[string]any) (at captur
 
 	at, err = timed(ctx, func(ctx context.Context) (capture.Position, error) { return db.FromDebezium(ctx, numbers) })
 	if err != nil {
-		return at, 0, invalidf("%v", err)
+		return at, 0, class.Invalidf("%v", err)
 	}
 	return at, 0, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/source/rowdiff"
 )
@@ -47,7 +48,7 @@ func (s *Source) RepairRows(ctx context.Context, name string, sinks []Silver, ti
 	}
 
 	if first == nil {
-		return result, invalidf("no connector merges table %s into a silver table", name)
+		return result, class.Invalidf("no connector merges table %s into a silver table", name)
 	}
 	return result, s.ask(ctx, func(ctx context.Context, r *session) error {
 		r.endRepair(first)

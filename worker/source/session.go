@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/text/redact"
 	"sluice.io/sluice/worker/barrier"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/task/lease"
 	"sluice.io/sluice/worker/task/watchdog"
 )
@@ -587,8 +588,8 @@ func (r *session) rest(ctx context.Context) error {
 		r.Watch.Done(r.pace.catalogue)
 		select {
 		case req := <-r.requests:
-			req.done <- invalidf("source %s has finished, since snapshot.mode is initial_only: set snapshot.mode=when_needed to copy all tables "+
-				"and capture their changes", r.Options.Name)
+			req.done <- class.Invalidf("source %s has finished, since snapshot.mode is initial_only: set snapshot.mode=when_needed to copy "+
+				"all tables and capture their changes", r.Options.Name)
 		case req := <-r.marks:
 			req.answer <- markResult{err: barrier.ErrFinished}
 		case <-time.After(r.pace.catalogue):

@@ -15,7 +15,6 @@ import (
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sys/delay"
@@ -330,10 +329,6 @@ func (s *Source) ask(ctx context.Context, do func(context.Context, *session) err
 	}
 
 	return <-req.done // do may use the caller's variables, and its requests have deadlines
-}
-
-func invalidf(format string, args ...any) error {
-	return cluster.Errorf(cluster.ErrInvalid, format, args...)
 }
 
 // timed calls f with the deadline of a request.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/worker/class"
 )
 
 // table is a table that the source captures.
@@ -521,7 +522,7 @@ func (r *session) named(ctx context.Context, names []string) (out []*table, err 
 	for _, name := range names {
 		for id, problem := range r.skipped {
 			if id.String() == name {
-				return nil, invalidf("source %s cannot capture table %s: %s", r.Options.Name, name, problem.Error())
+				return nil, class.Invalidf("source %s cannot capture table %s: %s", r.Options.Name, name, problem.Error())
 			}
 		}
 
@@ -531,8 +532,8 @@ func (r *session) named(ctx context.Context, names []string) (out []*table, err 
 		}
 		if len(found) == 0 {
 			ids := r.captured()
-			return nil, invalidf("source %s has no table %s: specify one of its %d tables as SCHEMA.TABLE, such as %v", r.Options.Name, name,
-				len(ids), ids[:min(len(ids), 10)])
+			return nil, class.Invalidf("source %s has no table %s: specify one of its %d tables as SCHEMA.TABLE, such as %v",
+				r.Options.Name, name, len(ids), ids[:min(len(ids), 10)])
 		}
 
 		out = append(out, found...)

@@ -166,7 +166,7 @@ func (v *verification) awaitCopy(ctx context.Context) error {
 			v.dialect = r.db.Dialect()
 			done = !t.needsCut()
 			if !done && t.failures >= blockedAfter {
-				return invalidf("table %s cannot be copied: %s", t.id, t.obstacle.Error())
+				return class.Invalidf("table %s cannot be copied: %s", t.id, t.obstacle.Error())
 			}
 			if done && r.direct != nil { // bronze may get its rows only with a checkpoint
 				return r.checkpoint(ctx)

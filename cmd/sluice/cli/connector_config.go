@@ -51,16 +51,17 @@ func (a *app) readConfig(file string, sets []string) (connectorfile.Definition, 
 
 // readDefinitions reads a file with connectors, "-" for the input.
 func (a *app) readDefinitions(file string) ([]connectorfile.Definition, error) {
-	var raw []byte
-	var err error
-	if file == "-" {
-		raw, err = io.ReadAll(a.In)
-	} else {
-		raw, err = os.ReadFile(file)
-	}
-
+	raw, err := a.readInput(file)
 	if err != nil {
 		return nil, fmt.Errorf("read the connector's configuration: %w", err)
 	}
 	return connectorfile.Parse(file, raw)
+}
+
+// readInput returns the content of a file, or of the standard input for "-".
+func (a *app) readInput(file string) ([]byte, error) {
+	if file == "-" {
+		return io.ReadAll(a.In)
+	}
+	return os.ReadFile(file)
 }

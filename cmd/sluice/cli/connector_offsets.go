@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -169,14 +168,7 @@ func (a *app) offsetsSet(client clientFunc) *cobra.Command {
 }
 
 func (a *app) readOffsetsFile(file string) (json.RawMessage, error) {
-	var data []byte
-	var err error
-	if file == "-" {
-		data, err = io.ReadAll(a.In)
-	} else {
-		data, err = os.ReadFile(file)
-	}
-
+	data, err := a.readInput(file)
 	if err != nil {
 		return nil, fmt.Errorf("--file: %w", err)
 	}

@@ -4,9 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -66,18 +64,11 @@ func (a *app) dashboardApply(client clientFunc) *cobra.Command {
 }
 
 func (a *app) applyDashboard(cmd *cobra.Command, r *restClient, file, name string, dry bool) error {
-	var text []byte
-	var err error
-
-	if file == "-" {
-		if name == "" {
-			return usagef("a dashboard from standard input needs a name: use --name")
-		}
-		text, err = io.ReadAll(a.In)
-	} else {
-		text, err = os.ReadFile(file)
+	if file == "-" && name == "" {
+		return usagef("a dashboard from standard input needs a name: use --name")
 	}
 
+	text, err := a.readInput(file)
 	if err != nil {
 		return err
 	}

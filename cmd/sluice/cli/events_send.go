@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/url"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // conditions are what a command requires of the aggregate, and the metadata for its events.
@@ -80,11 +80,7 @@ func dataOf(args []string) (json.RawMessage, error) {
 		}
 	}
 
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	err := enc.Encode(data)
-	return bytes.TrimSpace(b.Bytes()), err
+	return jsontext.MarshalReadable(data)
 }
 
 // aggregatePath returns the path of an aggregate, followed by tail.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"sluice.io/sluice/cmd/sluice/live"
 )
 
 // json prints v as indented JSON.
@@ -55,23 +57,7 @@ func bytesText(n int64) string {
 }
 
 // countText prints a number with thin groups: 12 345 678.
-func countText(n int64) string {
-	s := fmt.Sprint(n)
-	sign := ""
-	if s[0] == '-' {
-		sign, s = "-", s[1:]
-	}
-
-	var b strings.Builder
-	for i, c := range s {
-		if i > 0 && (len(s)-i)%3 == 0 {
-			b.WriteByte(' ')
-		}
-		b.WriteRune(c)
-	}
-
-	return sign + b.String()
-}
+func countText(n int64) string { return live.Count(n) }
 
 func timeText(t time.Time) string {
 	if t.IsZero() {

@@ -176,10 +176,4 @@ func (a *app) printColumns(d *diff.Comparison, one, two string) error {
 }
 
 // shortValue shortens a value for a column of text.
-func shortValue(text string) string {
-	const most = 48
-	if runes := []rune(text); len(runes) > most {
-		return string(runes[:most-1]) + "…"
-	}
-	return text
-}
+func shortValue(text string) string { return cut(text, 48) }

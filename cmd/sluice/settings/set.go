@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/peer"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // setter parses the text of the setting with this name and stores it. Its error says only what is wrong with the text.
@@ -82,7 +83,7 @@ func asText(field func(*Settings) *string) setter {
 }
 
 func asList(field func(*Settings) *[]string) setter {
-	return as(func(text string) ([]string, error) { return fields(text), nil }, field)
+	return as(func(text string) ([]string, error) { return textfile.List(text), nil }, field)
 }
 
 func setKafka(s *Settings, name, text string) error {
@@ -93,18 +94,6 @@ func setKafka(s *Settings, name, text string) error {
 func setConverter(s *Settings, name, text string) error {
 	s.Converters[name] = text
 	return nil
-}
-
-// fields splits a list at commas and omits blank parts.
-func fields(text string) []string {
-	var out []string
-	for part := range strings.SplitSeq(text, ",") {
-		part = strings.TrimSpace(part)
-		if part != "" {
-			out = append(out, part)
-		}
-	}
-	return out
 }
 
 func duration(text string) (time.Duration, error) {
@@ -169,12 +158,12 @@ func hosts(text string) ([]string, error) {
 	if strings.Contains(text, "/") {
 		return nil, errors.New("use host names, such as lake.example.org, instead of URLs")
 	}
-	return fields(text), nil
+	return textfile.List(text), nil
 }
 
 // peers parses a list of addresses that can be dialled.
 func peers(text string) ([]string, error) {
-	list := fields(text)
+	list := textfile.List(text)
 	for _, address := range list {
 		host, port, err := net.SplitHostPort(address)
 		if n, nerr := strconv.Atoi(port); err != nil || nerr != nil || n < 1 || n > 65535 || host == "" {

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // The properties that contain the decisions.
@@ -58,15 +60,7 @@ func Read(props map[string]string) Decisions {
 }
 
 // Entries returns the entries of one of the properties.
-func Entries(list string) (entries []string) {
-	for entry := range strings.SplitSeq(list, ",") {
-		entry = strings.TrimSpace(entry)
-		if entry != "" {
-			entries = append(entries, entry)
-		}
-	}
-	return entries
-}
+func Entries(list string) []string { return textfile.List(list) }
 
 // matches reports whether a pattern, in which * stands for any text, matches a whole name.
 func matches(pattern, name string) bool {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/eventmodel"
 )
 
@@ -145,25 +146,5 @@ func Faultf(r Reason, format string, args ...any) *Fault {
 // PartitionOf returns the partition of a key. Like Kafka's Java clients it uses murmur2 modulo the number of
 // partitions.
 func PartitionOf(key string, partitions int32) int32 {
-	const m = uint32(0x5bd1e995)
-	h := uint32(0x9747b28c) ^ uint32(len(key))
-	i := 0
-	for ; i+4 <= len(key); i += 4 {
-		k := (uint32(key[i]) | uint32(key[i+1])<<8 | uint32(key[i+2])<<16 | uint32(key[i+3])<<24) * m
-		h = h*m ^ (k^k>>24)*m
-	}
-
-	switch len(key) - i {
-	case 3:
-		h ^= uint32(key[i+2]) << 16
-		fallthrough
-	case 2:
-		h ^= uint32(key[i+1]) << 8
-		fallthrough
-	case 1:
-		h = (h ^ uint32(key[i])) * m
-	}
-
-	h = (h ^ h>>13) * m
-	return int32((h^h>>15)&0x7fffffff) % partitions
+	return int32(connectors.PartitionOfKey([]byte(key), int(partitions)))
 }

@@ -3,6 +3,8 @@ package shop
 import (
 	"strconv"
 	"strings"
+
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // version is the connector's version that events show.
@@ -128,7 +130,7 @@ func (s *Shop) envelope(e *event) string {
 	b := orNull(append(s.buf[:0], `{"before":`...), e.Before)
 	b = orNull(append(b, `,"after":`...), e.After)
 	b = append(b, `,"source":{"version":"`+version+`","connector":"postgresql","name":`...)
-	b = quote(b, s.opts.Prefix)
+	b = jsontext.AppendString(b, s.opts.Prefix)
 	b = strconv.AppendInt(append(b, `,"ts_ms":`...), e.Micros/1000, 10)
 	b = append(b, `,"snapshot":"`...)
 
@@ -181,36 +183,4 @@ func (s *Shop) envelope(e *event) string {
 	b = strconv.AppendInt(append(b, `,"ts_ns":`...), now*1000, 10)
 	s.buf = append(b, '}')
 	return string(s.buf)
-}
-
-// partitionOf is Kafka's default partitioner: murmur2 of the key's bytes.
-func partitionOf(key []byte, n int32) int32 {
-	const m, r = 0x5bd1e995, 24
-	h := uint32(0x9747b28c) ^ uint32(len(key))
-	i := 0
-	for ; i+4 <= len(key); i += 4 {
-		k := uint32(key[i]) | uint32(key[i+1])<<8 | uint32(key[i+2])<<16 | uint32(key[i+3])<<24
-		k *= m
-		k ^= k >> r
-		k *= m
-		h *= m
-		h ^= k
-	}
-
-	switch len(key) - i {
-	case 3:
-		h ^= uint32(key[i+2]) << 16
-		fallthrough
-	case 2:
-		h ^= uint32(key[i+1]) << 8
-		fallthrough
-	case 1:
-		h ^= uint32(key[i])
-		h *= m
-	}
-
-	h ^= h >> 13
-	h *= m
-	h ^= h >> 15
-	return int32(h&0x7fffffff) % n
 }

@@ -2,6 +2,8 @@ package shop
 
 import (
 	"strings"
+
+	"sluice.io/sluice/connectors"
 )
 
 // longNotes is the length from which a note is stored outside of its row (TOAST).
@@ -59,7 +61,7 @@ func (s *Shop) partition(e *event) int32 {
 	if e.Key == "" {
 		return s.rand.Int32N(s.opts.Partitions) // no key: any partition
 	}
-	return partitionOf(s.wrap(s.schemas[e.Table].key, e.Key), s.opts.Partitions)
+	return int32(connectors.PartitionOfKey(s.wrap(s.schemas[e.Table].key, e.Key), int(s.opts.Partitions)))
 }
 
 // tombstone follows a delete: same key, same headers, no value.

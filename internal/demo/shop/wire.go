@@ -5,7 +5,9 @@ import (
 	"math/big"
 	"strconv"
 	"time"
-	"unicode/utf8"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // event is a change as the connector has read it from the log, and encode returns its record. Events are kept for a
@@ -50,30 +52,11 @@ type Record struct {
 
 const placeholder = "__debezium_unavailable_value"
 
-func quote(b []byte, s string) []byte {
-	b = append(b, '"')
-	for _, r := range s {
-		switch {
-		case r == '"' || r == '\\':
-			b = append(b, '\\', byte(r))
-		case r == '\n':
-			b = append(b, '\\', 'n')
-		case r < 0x20:
-			b = append(b, `\u00`...)
-			b = append(b, "0123456789abcdef"[r>>4], "0123456789abcdef"[r&15])
-		default:
-			b = utf8.AppendRune(b, r)
-		}
-	}
-
-	return append(b, '"')
-}
-
 func quoteOr(b []byte, s *string) []byte {
 	if s == nil {
 		return append(b, "null"...)
 	}
-	return quote(b, *s)
+	return jsontext.AppendString(b, *s)
 }
 
 func stamp(b []byte, micros int64) []byte {
@@ -84,22 +67,7 @@ func stamp(b []byte, micros int64) []byte {
 
 // decimal writes cents as the JSON converter writes a Connect Decimal: base64 of the shortest two's complement.
 func decimal(b []byte, cents int64) []byte {
-	n := big.NewInt(cents)
-	var raw []byte
-
-	if cents >= 0 {
-		raw = n.Bytes()
-		if len(raw) == 0 || raw[0] >= 0x80 {
-			raw = append([]byte{0}, raw...)
-		}
-	} else {
-		size := uint(8)
-		for -cents > 1<<(size-1) {
-			size += 8
-		}
-		raw = new(big.Int).Add(n, new(big.Int).Lsh(big.NewInt(1), size)).Bytes()
-	}
-
+	raw := connectors.AppendUnscaled(nil, big.NewInt(cents))
 	b = append(b, '"')
 	b = base64.StdEncoding.AppendEncode(b, raw)
 	return append(b, '"')
@@ -129,15 +97,15 @@ func (s *Shop) amount(b []byte, cents int64) []byte {
 func (s *Shop) customerImage(c *customer, keepNotes bool) string {
 	b := append(s.buf[:0], `{"id":`...)
 	b = strconv.AppendInt(b, c.ID, 10)
-	b = quote(append(b, `,"name":`...), c.Name)
+	b = jsontext.AppendString(append(b, `,"name":`...), c.Name)
 	b = quoteOr(append(b, `,"email":`...), c.Email)
-	b = quote(append(b, `,"tier":`...), c.Tier)
+	b = jsontext.AppendString(append(b, `,"tier":`...), c.Tier)
 	b = s.amount(append(b, `,"credit":`...), c.Credit)
 	b = stamp(append(b, `,"since":`...), c.Since)
 	b = append(b, `,"notes":`...)
 
 	if !keepNotes && c.Notes != nil && len(*c.Notes) > longNotes {
-		b = quote(b, placeholder) // an unchanged value outside of the row is not in the log
+		b = jsontext.AppendString(b, placeholder) // an unchanged value outside of the row is not in the log
 	} else {
 		b = quoteOr(b, c.Notes)
 	}
@@ -150,7 +118,7 @@ func (s *Shop) orderImage(o *order) string {
 	b := append(s.buf[:0], `{"id":`...)
 	b = strconv.AppendInt(b, o.ID, 10)
 	b = strconv.AppendInt(append(b, `,"customer_id":`...), o.Customer, 10)
-	b = quote(append(b, `,"status":`...), o.Status)
+	b = jsontext.AppendString(append(b, `,"status":`...), o.Status)
 	b = s.amount(append(b, `,"total":`...), o.Total)
 	b = stamp(append(b, `,"placed_at":`...), o.Placed)
 	b = append(b, `,"shipped_on":`...)
@@ -170,7 +138,7 @@ func (s *Shop) lineImage(l *line) string {
 	b := append(s.buf[:0], `{"order_id":`...)
 	b = strconv.AppendInt(b, l.Order, 10)
 	b = strconv.AppendInt(append(b, `,"line_no":`...), int64(l.No), 10)
-	b = quote(append(b, `,"sku":`...), l.SKU)
+	b = jsontext.AppendString(append(b, `,"sku":`...), l.SKU)
 	b = strconv.AppendInt(append(b, `,"quantity":`...), int64(l.Quantity), 10)
 	b = s.amount(append(b, `,"price":`...), l.Price)
 	s.buf = append(b, '}')
@@ -198,10 +166,10 @@ func (c *customer) canonical(b []byte) []byte {
 	b = money(append(b, `{"credit":`...), c.Credit)
 	b = quoteOr(append(b, `,"email":`...), c.Email)
 	b = strconv.AppendInt(append(b, `,"id":`...), c.ID, 10)
-	b = quote(append(b, `,"name":`...), c.Name)
+	b = jsontext.AppendString(append(b, `,"name":`...), c.Name)
 	b = quoteOr(append(b, `,"notes":`...), c.Notes)
 	b = stamp(append(b, `,"since":`...), c.Since)
-	b = quote(append(b, `,"tier":`...), c.Tier)
+	b = jsontext.AppendString(append(b, `,"tier":`...), c.Tier)
 	return append(b, '}')
 }
 
@@ -223,7 +191,7 @@ func (o *order) canonical(b []byte, schemas bool) []byte {
 		b = strconv.AppendInt(b, int64(*o.Shipped), 10)
 	}
 
-	b = quote(append(b, `,"status":`...), o.Status)
+	b = jsontext.AppendString(append(b, `,"status":`...), o.Status)
 	b = money(append(b, `,"total":`...), o.Total)
 	return append(b, '}')
 }
@@ -233,6 +201,6 @@ func (l *line) canonical(b []byte) []byte {
 	b = strconv.AppendInt(append(b, `,"order_id":`...), l.Order, 10)
 	b = money(append(b, `,"price":`...), l.Price)
 	b = strconv.AppendInt(append(b, `,"quantity":`...), int64(l.Quantity), 10)
-	b = quote(append(b, `,"sku":`...), l.SKU)
+	b = jsontext.AppendString(append(b, `,"sku":`...), l.SKU)
 	return append(b, '}')
 }

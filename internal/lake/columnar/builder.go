@@ -151,12 +151,12 @@ func (c *column) append(v connectors.Value) error {
 		if v.Kind < schema.Byte || v.Kind > schema.Long {
 			return mismatch()
 		}
-		if !inRange(c.typ.Kind, v.Int) {
+		if !InRange(c.typ.Kind, v.Int) {
 			return fmt.Errorf("%w: %d in a column of %s", ErrKind, v.Int, c.typ)
 		}
 		c.appendInt(v.Int)
 	case schema.Date:
-		if v.Kind != schema.Date || !inRange(schema.Integer, v.Int) {
+		if v.Kind != schema.Date || !InRange(schema.Integer, v.Int) {
 			return mismatch()
 		}
 		c.appendInt(v.Int)
@@ -198,18 +198,6 @@ func (c *column) append(v connectors.Value) error {
 	}
 
 	return nil
-}
-
-func inRange(k schema.Kind, i int64) bool {
-	switch k {
-	case schema.Byte:
-		return i >= math.MinInt8 && i <= math.MaxInt8
-	case schema.Short:
-		return i >= math.MinInt16 && i <= math.MaxInt16
-	case schema.Integer:
-		return i >= math.MinInt32 && i <= math.MaxInt32
-	}
-	return true
 }
 
 // appendNested removes what it has appended if a part does not fit.
@@ -528,4 +516,17 @@ func (b *Builder) Release() {
 	for i := range b.cols {
 		b.cols[i] = newColumn(b.schema.Fields[i].Type, b.arrow.Field(i).Type)
 	}
+}
+
+// InRange reports whether a kind of integer can hold i.
+func InRange(k schema.Kind, i int64) bool {
+	switch k {
+	case schema.Byte:
+		return i >= math.MinInt8 && i <= math.MaxInt8
+	case schema.Short:
+		return i >= math.MinInt16 && i <= math.MaxInt16
+	case schema.Integer:
+		return i >= math.MinInt32 && i <= math.MaxInt32
+	}
+	return true
 }

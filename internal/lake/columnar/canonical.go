@@ -85,13 +85,13 @@ func appendCanonical(dst []byte, t schema.Type, a arrow.Array, row int) ([]byte,
 		return append(dst, '"'), nil
 	case *array.Date32:
 		dst = append(dst, '"')
-		dst = appendDate(dst, int64(a.Value(row)))
+		dst = schema.AppendDate(dst, int64(a.Value(row)))
 		return append(dst, '"'), nil
 	case *array.Timestamp:
 		us := int64(a.Value(row))
 		days := schema.FloorDiv(us, 86_400_000_000)
 		dst = append(dst, '"')
-		dst = appendDate(dst, days)
+		dst = schema.AppendDate(dst, days)
 		dst = append(dst, 'T')
 		dst = appendClock(dst, us-days*86_400_000_000, 6)
 		if t.Kind == schema.Timestamp {
@@ -194,44 +194,6 @@ func decimalExp(abs float64, size int) bool {
 	return abs < 1e-6 || abs >= 1e21
 }
 
-// civil returns the proleptic Gregorian date of a day since the epoch, for any year.
-func civil(days int64) (year int64, month, day int) {
-	z := days + 719468
-	era := schema.FloorDiv(z, 146097)
-	doe := z - era*146097
-	yoe := (doe - doe/1460 + doe/36524 - doe/146096) / 365
-	doy := doe - (365*yoe + yoe/4 - yoe/100)
-	mp := (5*doy + 2) / 153
-	day = int(doy - (153*mp+2)/5 + 1)
-	month = int(mp) + 3
-	if month > 12 {
-		month -= 12
-	}
-
-	year = yoe + era*400
-	if month <= 2 {
-		year++
-	}
-	return year, month, day
-}
-
-// appendDate appends YYYY-MM-DD; years outside 0000-9999 as +10000 or -0001.
-func appendDate(dst []byte, days int64) []byte {
-	y, m, d := civil(days)
-	switch {
-	case y < 0:
-		dst, y = append(dst, '-'), -y
-	case y > 9999:
-		dst = append(dst, '+')
-	}
-
-	for n := int64(1000); n > 1 && y < n; n /= 10 {
-		dst = append(dst, '0')
-	}
-	dst = strconv.AppendInt(dst, y, 10)
-	return append(dst, '-', byte('0'+m/10), byte('0'+m%10), '-', byte('0'+d/10), byte('0'+d%10))
-}
-
 // appendClock appends the time of day us as HH:MM:SS.ffffff, with the given number of digits after the point.
 func appendClock(dst []byte, us int64, digits int) []byte {
 	s := us / 1_000_000
@@ -252,11 +214,11 @@ func appendClock(dst []byte, us int64, digits int) []byte {
 // AppendTime appends a date or a timestamp as in canonical JSON, without quotes.
 func AppendTime(dst []byte, n int64, kind schema.Kind) []byte {
 	if kind == schema.Date {
-		return appendDate(dst, n)
+		return schema.AppendDate(dst, n)
 	}
 
 	days := schema.FloorDiv(n, 86_400_000_000)
-	dst = append(appendDate(dst, days), 'T')
+	dst = append(schema.AppendDate(dst, days), 'T')
 	dst = appendClock(dst, n-days*86_400_000_000, 6)
 	if kind == schema.Timestamp {
 		dst = append(dst, 'Z')

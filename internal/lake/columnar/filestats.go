@@ -273,21 +273,21 @@ func AppendStat(b []byte, v connectors.Value, t schema.Type, upper bool) (_ []by
 		}
 		return AppendDecimal(b, n, int(v.Int)), true
 	case schema.Date:
-		if y, _, _ := civil(v.Int); y < 0 || y > 9999 {
+		if y, _, _ := schema.Civil(v.Int); y < 0 || y > 9999 {
 			return b, false
 		}
 		b = append(b, '"')
-		b = appendDate(b, v.Int)
+		b = schema.AppendDate(b, v.Int)
 		return append(b, '"'), true
 	case schema.Timestamp, schema.TimestampNTZ:
 		ms := schema.FloorDiv(v.Int, 1000)
 		days := schema.FloorDiv(ms, 86_400_000)
-		if y, _, _ := civil(days); y < 0 || y > 9999 {
+		if y, _, _ := schema.Civil(days); y < 0 || y > 9999 {
 			return b, false
 		}
 
 		b = append(b, '"')
-		b = appendDate(b, days)
+		b = schema.AppendDate(b, days)
 		b = append(b, 'T')
 		b = appendClock(b, (ms-days*86_400_000)*1000, 3)
 		if t.Kind == schema.Timestamp {

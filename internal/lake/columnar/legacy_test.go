@@ -237,7 +237,7 @@ func TestCanonicalNumbers(t *testing.T) {
 		2932896: "9999-12-31",
 		2932897: "+10000-01-01",
 	} {
-		if got := string(appendDate(nil, days)); got != want {
+		if got := string(schema.AppendDate(nil, days)); got != want {
 			t.Errorf("%d: %s, want %s", days, got, want)
 		}
 	}

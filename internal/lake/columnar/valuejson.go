@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"math"
+	"math/big"
 	"strconv"
 	"strings"
 	"time"
@@ -37,7 +38,7 @@ func AppendTypedJSON(dst []byte, v connectors.Value, t schema.Type) []byte {
 		}
 		return strconv.AppendFloat(dst, f, 'g', -1, size)
 	case schema.Decimal:
-		return append(dst, decimalText(v.Str, int(v.Int))...)
+		return append(dst, DecimalText(connectors.Unscaled(v.Str), int(v.Int))...)
 	case schema.Binary:
 		return appendValidText(dst, base64.StdEncoding.EncodeToString([]byte(v.Str)))
 	case schema.Date:
@@ -113,8 +114,8 @@ func appendValidText(dst []byte, s string) []byte {
 	return append(dst, b...)
 }
 
-func decimalText(unscaled string, scale int) string {
-	n := connectors.Unscaled(unscaled)
+// DecimalText returns a decimal of any size with scale digits after the point. n is its unscaled number.
+func DecimalText(n *big.Int, scale int) string {
 	if scale <= 0 {
 		return n.String() + strings.Repeat("0", -scale)
 	}

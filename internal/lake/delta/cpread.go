@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta/dv"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // readCheckpoint adds a checkpoint to r. It supports V1 in one file or in parts, and V2 as JSON or Parquet, with or
@@ -509,5 +510,5 @@ func (m *arena) string(b []byte) string {
 
 	at := len(m.block)
 	m.block = append(m.block, b...)
-	return unsafeString(m.block[at:])
+	return jsontext.Text(m.block[at:])
 }

@@ -5,14 +5,12 @@ import (
 	"math/big"
 	"strconv"
 	"time"
-	"unsafe"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/text/jsontext"
 )
-
-// unsafeString returns b as a string without copying. b must not change any more.
-func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 // statsTree converts the typed statistics of a checkpoint (add.stats_parsed) back to JSON.
 type statsTree struct {
@@ -131,16 +129,16 @@ func (c *cursor) appendJSON(dst []byte) ([]byte, bool) {
 		case parquet.LogicalTimestamp:
 			return appendStatsTime(dst, c.int(), c.leaf.Unit, c.leaf.UTC), true
 		case parquet.LogicalDecimal:
-			return appendDecimal(dst, big.NewInt(c.int()), int(c.leaf.Scale)), true
+			return append(dst, columnar.DecimalText(big.NewInt(c.int()), int(c.leaf.Scale))...), true
 		}
 		return strconv.AppendInt(dst, c.int(), 10), true
 	}
 
 	switch c.leaf.Logical {
 	case parquet.LogicalString:
-		return appendJSONString(dst, unsafeString(c.view())), true
+		return appendJSONString(dst, jsontext.Text(c.view())), true
 	case parquet.LogicalDecimal:
-		return appendDecimal(dst, connectors.Unscaled(string(c.view())), int(c.leaf.Scale)), true
+		return append(dst, columnar.DecimalText(connectors.Unscaled(string(c.view())), int(c.leaf.Scale))...), true
 	}
 	return dst, false
 }
@@ -168,21 +166,4 @@ func appendStatsTime(dst []byte, v int64, unit parquet.Unit, utc bool) []byte {
 		layout += "Z"
 	}
 	return append(at.UTC().AppendFormat(append(dst, '"'), layout), '"')
-}
-
-func appendDecimal(dst []byte, unscaled *big.Int, scale int) []byte {
-	digits := new(big.Int).Abs(unscaled).String()
-	if unscaled.Sign() < 0 {
-		dst = append(dst, '-')
-	}
-	for len(digits) <= scale {
-		digits = "0" + digits
-	}
-
-	dst = append(dst, digits[:len(digits)-scale]...)
-	if scale > 0 {
-		dst = append(dst, '.')
-		dst = append(dst, digits[len(digits)-scale:]...)
-	}
-	return dst
 }

@@ -66,3 +66,20 @@ func Each[T any](items []T, limit int, do func(T) error) []error {
 	_ = group.Wait() // The errors are in errs.
 	return errs
 }
+
+// UntilError calls do for each item, for at most limit at once. It stops at the first error.
+func UntilError[T any](ctx context.Context, limit int, items []T, do func(context.Context, T) error) error {
+	g, running := WithContext(ctx)
+	g.SetLimit(limit)
+	for _, item := range items {
+		if running.Err() != nil {
+			break
+		}
+		g.Go(func() error { return do(running, item) })
+	}
+
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
+}

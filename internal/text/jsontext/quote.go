@@ -48,3 +48,12 @@ func appendValid(dst []byte, s string, escapeHTML bool) []byte {
 	quoted := b.Bytes()[len(dst):]
 	return append(b.Bytes()[:len(dst)], quoted[1:len(quoted)-len("\"\n")]...)
 }
+
+// MarshalReadable is like json.Marshal, except that <, > and & stay readable.
+func MarshalReadable(v any) ([]byte, error) {
+	var b bytes.Buffer
+	encoder := json.NewEncoder(&b)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(v)
+	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+}

@@ -135,3 +135,14 @@ func unescape(s string) (text, problem string) {
 	}
 	return b.String(), ""
 }
+
+// List splits a list at commas, trims its entries, and omits blank ones.
+func List(text string) (entries []string) {
+	for entry := range strings.SplitSeq(text, ",") {
+		entry = strings.TrimSpace(entry)
+		if entry != "" {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
+}

@@ -34,19 +34,7 @@ const (
 
 // Each calls f for all items concurrently, and stops at the first error.
 func Each[T any](ctx context.Context, items []T, f func(context.Context, T) error) error {
-	g, running := guard.WithContext(ctx)
-	g.SetLimit(Parallel)
-	for _, item := range items {
-		if running.Err() != nil {
-			break
-		}
-		g.Go(func() error { return f(running, item) })
-	}
-
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	return ctx.Err()
+	return guard.UntilError(ctx, Parallel, items, f)
 }
 
 // List returns the objects with a prefix whose keys follow after.

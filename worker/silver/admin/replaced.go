@@ -8,12 +8,6 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 )
 
-// Replaced reports whether the rebuild in a subfolder has replaced the rows of a table.
-func Replaced(s *delta.Snapshot, folder string) bool {
-	_, done := s.Txn(rebuildAppID + folder)
-	return done
-}
-
 // Rebuilds returns how often a rebuild has replaced the rows of a table.
 func Rebuilds(s *delta.Snapshot) (n int) {
 	for txn := range s.Txns() {

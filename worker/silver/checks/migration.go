@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/text/textfile"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/checks/audit"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -22,7 +23,7 @@ func (wt *Watcher) migrationFix() string {
 	cfg := wt.table.Config
 	var settings []string
 	if pairs := wt.suggestedRenames(); len(pairs) > 0 {
-		pairs = append(splitList(cfg.Raw[smt.RenamesKey]), pairs...)
+		pairs = append(textfile.List(cfg.Raw[smt.RenamesKey]), pairs...)
 		settings = cfg.Settings(smt.RenamesKey, strings.Join(pairs, ","))
 	}
 	if types := wt.migratedTypes(); len(types) > 0 {
@@ -34,7 +35,7 @@ func (wt *Watcher) migrationFix() string {
 
 // suggestedRenames returns the entries that silver.columns.renames is missing.
 func (wt *Watcher) suggestedRenames() (pairs []string) {
-	configured := splitList(wt.table.Config.Raw[smt.RenamesKey])
+	configured := textfile.List(wt.table.Config.Raw[smt.RenamesKey])
 	for _, f := range wt.table.State.Findings {
 		if f.Kind != kindRenamed || len(f.Values) != 2 || wt.isFilled(f) {
 			continue

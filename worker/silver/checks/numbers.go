@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/text/textfile"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/decide"
@@ -126,7 +127,7 @@ func castFields(c *config.Sink) (paths []string) {
 			continue
 		}
 
-		for _, entry := range splitList(t.Options["spec"]) {
+		for _, entry := range textfile.List(t.Options["spec"]) {
 			field, _, _ := strings.Cut(entry, ":")
 			paths = append(paths, strings.TrimSpace(field))
 		}

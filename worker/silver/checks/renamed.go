@@ -24,6 +24,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/internal/text/textfile"
 	"sluice.io/sluice/worker/privacy/succession"
 	"sluice.io/sluice/worker/silver/checks/lakeview"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -360,7 +361,7 @@ func (wt *Watcher) countEqualValues(ctx context.Context, found []past, b *beginn
 
 // joins reports whether the configuration names the table's past.
 func (wt *Watcher) joins(b *beginning) bool {
-	return slices.ContainsFunc(splitList(wt.table.Config.Raw[smt.TableRenamesKey]), func(pair string) bool {
+	return slices.ContainsFunc(textfile.List(wt.table.Config.Raw[smt.TableRenamesKey]), func(pair string) bool {
 		return strings.HasSuffix(pair, ":"+b.Source)
 	})
 }
@@ -515,7 +516,7 @@ func (wt *Watcher) describeTableRenamed(f mergestate.Finding) (text, repair stri
 	}
 
 	old := m.Config.For(olds[0])
-	pairs := append(splitList(old.Raw[smt.TableRenamesKey]), source+":"+b.Source)
+	pairs := append(textfile.List(old.Raw[smt.TableRenamesKey]), source+":"+b.Source)
 	for _, name := range olds {
 		if name != topic && name != source && !slices.ContainsFunc(pairs, func(p string) bool { return strings.HasPrefix(p, name+":") }) {
 			pairs = append(pairs, name+":"+topic)

@@ -250,16 +250,6 @@ func (wt *Watcher) describeRenamed(f mergestate.Finding) (text, repair string) {
 		notice.Advise(repair, "If it was not renamed, dismiss this notice. Older rows then have no default in "+f.Values[0]+".")
 }
 
-func splitList(s string) (out []string) {
-	for x := range strings.SplitSeq(s, ",") {
-		x = strings.TrimSpace(x)
-		if x != "" {
-			out = append(out, x)
-		}
-	}
-	return out
-}
-
 const keepType = "To keep the current type, dismiss this notice."
 
 // describeRescued returns the notice about a column with rescued values. Its command gives that column a type that holds them.

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/internal/text/textfile"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/checks/advice"
 	"sluice.io/sluice/worker/silver/merge/decide"
@@ -187,7 +188,7 @@ func (wt *Watcher) withoutTimeColumn(f mergestate.Finding) (command, change stri
 		return wt.dismiss(f.Kind), ""
 	}
 
-	metadata := splitList(c.Raw[config.AppendMetadataKey])
+	metadata := textfile.List(c.Raw[config.AppendMetadataKey])
 	recordTime := recordTimeColumn
 	var settings []string
 	switch i := slices.IndexFunc(metadata, func(entry string) bool { return strings.HasPrefix(entry, "timestamp") }); {

@@ -49,7 +49,7 @@ func Convert(v connectors.Value, t schema.Type) (connectors.Value, bool) {
 		return v, false
 	case schema.Byte, schema.Short, schema.Integer, schema.Long:
 		i, ok := asInt(v)
-		return connectors.Int(t.Kind, i), ok && inRange(t.Kind, i)
+		return connectors.Int(t.Kind, i), ok && columnar.InRange(t.Kind, i)
 	case schema.Boolean:
 		i, ok := asInt(v)
 		return connectors.Bool(i == 1), ok && (i == 0 || i == 1)
@@ -186,18 +186,6 @@ func Reshape(v connectors.Value, from, to schema.Type) (out connectors.Value, lo
 	}
 
 	return v, false
-}
-
-func inRange(k schema.Kind, i int64) bool {
-	switch k {
-	case schema.Byte:
-		return i >= math.MinInt8 && i <= math.MaxInt8
-	case schema.Short:
-		return i >= math.MinInt16 && i <= math.MaxInt16
-	case schema.Integer:
-		return i >= math.MinInt32 && i <= math.MaxInt32
-	}
-	return true
 }
 
 func asInt(v connectors.Value) (int64, bool) {

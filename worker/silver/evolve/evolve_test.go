@@ -185,7 +185,7 @@ func TestConvertLosesNothing(t *testing.T) {
 			if from.Kind == schema.Date {
 				v.Int >>= 40
 			}
-			if !inRange(from.Kind, v.Int) {
+			if !columnar.InRange(from.Kind, v.Int) {
 				t.Skip()
 			}
 		}

@@ -279,7 +279,7 @@ func (m *trackedMerger) save(ctx context.Context, state *deadletter.State) error
 			return err
 		}
 
-		if err == nil && admin.Replaced(table.Cached(), replacement.Folder) {
+		if err == nil && admin.WasReplacedBy(table.Cached(), replacement.Folder) {
 			// A rebuild loses no row, so newer records have replaced the resolved ones that bronze no longer has.
 			replaced, err := rebuild.NotInBronze(ctx, m.t.lake, m.t.cfg, resolved.Without(replacement.Applied))
 			if err != nil {

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/pgcolumn"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // maxNodes and maxDepth limit schemas, which come from outside.
@@ -372,23 +373,7 @@ func (t *Type) form() string {
 // quote prints a name as Jackson does, which escapes only quotes, backslashes and control characters. If another writer
 // escapes more, the member is found by its name.
 func quote(name string) string {
-	var b strings.Builder
-	b.WriteByte('"')
-
-	for i := 0; i < len(name); i++ {
-		switch c := name[i]; {
-		case c == '"' || c == '\\':
-			b.WriteByte('\\')
-			b.WriteByte(c)
-		case c < 0x20:
-			fmt.Fprintf(&b, `\u%04X`, c)
-		default:
-			b.WriteByte(c)
-		}
-	}
-
-	b.WriteByte('"')
-	return b.String()
+	return string(jsontext.AppendString(nil, name))
 }
 
 // unknownType returns the error for a type that Kafka Connect does not have. field is empty for the whole schema, and for elements.

@@ -72,7 +72,7 @@ func (t *Type) structuredValue(r *js.Reader, s string, i int, v *connectors.Valu
 		*v = connectors.Int(schema.Long, schema.FloorDiv(nanos, 1000))
 		return i
 	case m < 1 || m > 12 || d < 1 || d > monthDays[m]: // MySQL allows dates that do not exist
-		b := append2(append(append2(append(appendYear(nil, y), '-'), m), '-'), d)
+		b := append2(append(append2(append(schema.AppendYear(nil, y), '-'), m), '-'), d)
 		if t.T.Kind != schema.Date {
 			b = appendClock(append(b, 'T'), nanos)
 		}
@@ -82,7 +82,7 @@ func (t *Type) structuredValue(r *js.Reader, s string, i int, v *connectors.Valu
 	days := DaysOf(y, m, d)
 	if t.T.Kind == schema.Date {
 		if days < MinDay || days > MaxDay {
-			return rescue(string(appendDate(nil, days)))
+			return rescue(string(schema.AppendDate(nil, days)))
 		}
 		v.State, v.Kind, v.Int = connectors.Present, schema.Date, days
 		return i
@@ -90,7 +90,7 @@ func (t *Type) structuredValue(r *js.Reader, s string, i int, v *connectors.Valu
 
 	secs := days*86400 - get("offsetSeconds")
 	if secs < MinDay*86400 || secs >= (MaxDay+1)*86400 {
-		return rescue(string(appendClock(append(appendDate(nil, days), 'T'), nanos)))
+		return rescue(string(appendClock(append(schema.AppendDate(nil, days), 'T'), nanos)))
 	}
 	*v = connectors.Int(t.T.Kind, secs*1000000+schema.FloorDiv(nanos, 1000))
 	return i

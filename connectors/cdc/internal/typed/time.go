@@ -63,7 +63,7 @@ func (t *Type) temporalValue(r *js.Reader, s string, i int, v *connectors.Value,
 		if n < MinDay || n > MaxDay {
 			rescued = infiniteDays[n]
 			if rescued == "" {
-				rescued = string(appendDate(nil, n))
+				rescued = string(schema.AppendDate(nil, n))
 			}
 		}
 	case convTimeMilli:
@@ -109,7 +109,7 @@ func stampText(n, unit int64) string {
 	secs := schema.FloorDiv(n, unit)
 	days := schema.FloorDiv(secs, 86400)
 	rest := secs - days*86400
-	b := appendDate(nil, days)
+	b := schema.AppendDate(nil, days)
 	b = append(b, 'T')
 	b = append2(b, rest/3600)
 	b = append(b, ':')
@@ -134,46 +134,7 @@ func appendFraction(b []byte, n int64, digits int) []byte {
 
 func append2(b []byte, n int64) []byte { return append(b, byte('0'+n/10), byte('0'+n%10)) }
 
-// appendDate appends an ISO date with an astronomical year, which is signed if it does not have four digits.
-func appendDate(b []byte, days int64) []byte {
-	y, m, d := civil(days)
-	return append2(append(append2(append(appendYear(b, y), '-'), m), '-'), d)
-}
-
-func appendYear(b []byte, y int64) []byte {
-	if y < 0 {
-		b = append(b, '-')
-		y = -y
-	} else if y > 9999 {
-		b = append(b, '+')
-	}
-	t := strconv.FormatInt(y, 10)
-	b = append(b, strings.Repeat("0", max(0, 4-len(t)))...)
-	return append(b, t...)
-}
-
-// civil converts days since 1970-01-01 to a date of the proleptic Gregorian calendar (H. Hinnant's algorithm).
-func civil(days int64) (y, m, d int64) {
-	z := days + 719468
-	era := schema.FloorDiv(z, 146097)
-	doe := z - era*146097
-	yoe := (doe - doe/1460 + doe/36524 - doe/146096) / 365
-	doy := doe - (365*yoe + yoe/4 - yoe/100)
-	mp := (5*doy + 2) / 153
-	d = doy - (153*mp+2)/5 + 1
-	m = mp + 3
-	if m > 12 {
-		m -= 12
-	}
-
-	y = yoe + era*400
-	if m <= 2 {
-		y++
-	}
-	return y, m, d
-}
-
-// DaysOf is the inverse of civil.
+// DaysOf is the inverse of schema.Civil.
 func DaysOf(y, m, d int64) int64 {
 	if m <= 2 {
 		y--

@@ -18,12 +18,12 @@ func TestDatesAgreeWithTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		days := rapid.Int64Range(MinDay-400000, MaxDay+400000).Draw(t, "days")
 		x := time.Unix(days*86400, 0).UTC()
-		y, m, d := civil(days)
-		if int(y) != x.Year() || int(m) != int(x.Month()) || int(d) != x.Day() || DaysOf(y, m, d) != days {
+		y, m, d := schema.Civil(days)
+		if int(y) != x.Year() || m != int(x.Month()) || d != x.Day() || DaysOf(y, int64(m), int64(d)) != days {
 			t.Fatalf("day %d is %d-%d-%d, want %s", days, y, m, d, x)
 		}
-		if got, next := ParseDate(string(appendDate(nil, days))); got != days || next < 0 {
-			t.Fatalf("%s is read as day %d", appendDate(nil, days), got)
+		if got, next := ParseDate(string(schema.AppendDate(nil, days))); got != days || next < 0 {
+			t.Fatalf("%s is read as day %d", schema.AppendDate(nil, days), got)
 		}
 	})
 }

@@ -73,7 +73,7 @@ func (b *Backlog) Run(ctx context.Context) error {
 
 	// No snapshot lists these files yet, so the platform may remove the first ones during a long copy. The second pass finds that out.
 	for range 2 {
-		err := inParallel(ctx, parallelCopies, b.transfers, func(ctx context.Context, t *transfer) error {
+		err := guard.UntilError(ctx, parallelCopies, b.transfers, func(ctx context.Context, t *transfer) error {
 			if err := b.copy(ctx, t); !errors.Is(err, errSourceGone) {
 				return err
 			}
@@ -125,21 +125,4 @@ func (b *Backlog) send(ctx context.Context, t *transfer, w io.Writer) error {
 	}
 
 	return nil
-}
-
-// inParallel calls do for each item, for at most limit at once. It stops at the first error.
-func inParallel[T any](ctx context.Context, limit int, items []T, do func(context.Context, T) error) error {
-	g, running := guard.WithContext(ctx)
-	g.SetLimit(limit)
-	for _, item := range items {
-		if running.Err() != nil {
-			break
-		}
-		g.Go(func() error { return do(running, item) })
-	}
-
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	return ctx.Err()
 }

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // An entry with catalog.storage=catalog lists copies of the table's files, in the location that the catalog has chosen. DESIGN.md explains
@@ -268,7 +269,7 @@ func (a *attempt) copyFiles(ctx context.Context, files []*delta.Add, parent *sna
 		return err
 	}
 	defer a.copying.Release(size)
-	return inParallel(ctx, parallelCopies, transfers, b.copy)
+	return guard.UntilError(ctx, parallelCopies, transfers, b.copy)
 }
 
 func (a *attempt) planTransfers(files []*delta.Add) ([]*transfer, error) {

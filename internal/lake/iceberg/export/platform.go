@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/iceberg/foreign"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // The *platform* is whatever maintains the tables that a catalog stores. It compacts them, expires their snapshots, and removes unused
@@ -186,7 +187,7 @@ func (c *copies) findLost(ctx context.Context, urls fileSet, askEach bool) (lost
 	})
 
 	var mu sync.Mutex
-	err = inParallel(ctx, parallelChecks, unlisted, func(ctx context.Context, url string) error {
+	err = guard.UntilError(ctx, parallelChecks, unlisted, func(ctx context.Context, url string) error {
 		found, err := c.has(ctx, url)
 		if !found {
 			mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 const (
@@ -128,7 +129,7 @@ func (w *stepWriter) writeVectors(ctx context.Context, s *snapshot, live fileSet
 		f.deletesKey = w.deletesKey(s, f.deletesID, ".parquet")
 		ex.written = append(ex.written, f.deletesKey)
 	}
-	return inParallel(ctx, maxRequests, files, ex.putSharedDeletes)
+	return guard.UntilError(ctx, maxRequests, files, ex.putSharedDeletes)
 }
 
 // write stores the manifests of a step and their list, and completes its snapshot with them.

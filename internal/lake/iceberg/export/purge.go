@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lake/iceberg/foreign"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // This file deletes the copies that an entry no longer uses: by sweeps in the course of time, and at once for an erasure.
@@ -147,7 +148,7 @@ func (c *copies) usedBy(ctx context.Context, snapshots []snapshot) (map[string]b
 
 func (c *copies) deleteUnused(ctx context.Context, minAge time.Duration) error {
 	keys := slices.DeleteFunc(sortedURLs(c.unusedSince), func(key string) bool { return time.Since(c.unusedSince[key]) < minAge })
-	if err := inParallel(ctx, parallelChecks, keys, c.Delete); err != nil {
+	if err := guard.UntilError(ctx, parallelChecks, keys, c.Delete); err != nil {
 		return err
 	}
 
