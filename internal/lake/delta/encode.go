@@ -1,9 +1,9 @@
 package delta
 
 import (
+	"encoding/json/jsontext"
 	"slices"
 	"strconv"
-	"unicode/utf8"
 
 	"sluice.io/sluice/internal/lake/delta/dv"
 )
@@ -304,50 +304,8 @@ func (e *actionEncoder) actions(a *Actions) {
 	}
 }
 
-const hexDigits = "0123456789abcdef"
-
 // appendJSONString appends a quoted string. Invalid UTF-8 becomes U+FFFD, as in encoding/json.
 func appendJSONString(dst []byte, s string) []byte {
-	dst = append(dst, '"')
-	start := 0
-	for i := 0; i < len(s); {
-		c := s[i]
-		if c < utf8.RuneSelf {
-			if c >= 0x20 && c != '"' && c != '\\' {
-				i++
-				continue
-			}
-
-			dst = append(dst, s[start:i]...)
-			switch c {
-			case '"', '\\':
-				dst = append(dst, '\\', c)
-			case '\n':
-				dst = append(dst, '\\', 'n')
-			case '\r':
-				dst = append(dst, '\\', 'r')
-			case '\t':
-				dst = append(dst, '\\', 't')
-			default:
-				dst = append(dst, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&15])
-			}
-
-			i++
-			start = i
-			continue
-		}
-
-		r, n := utf8.DecodeRuneInString(s[i:])
-		if r == utf8.RuneError && n == 1 {
-			dst = append(dst, s[start:i]...)
-			dst = append(dst, "\ufffd"...)
-			i++
-			start = i
-			continue
-		}
-		i += n
-	}
-
-	dst = append(dst, s[start:]...)
-	return append(dst, '"')
+	dst, _ = jsontext.AppendQuote(dst, s) // The error only reports such a replacement.
+	return dst
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"iter"
 	"math/bits"
+	"slices"
 	"unsafe"
 )
 
@@ -182,7 +183,7 @@ func (e *heditor[V]) setIn(n *hnode[V], shift uint, h uint64, v V, same func(V) 
 		return n, old, replaced
 	case n.dataMap&bit == 0:
 		n.dataMap |= bit
-		n.data = insertAt(n.data, di, v)
+		n.data = slices.Insert(n.data, di, v)
 		return n, none, false
 	}
 
@@ -197,9 +198,9 @@ func (e *heditor[V]) setIn(n *hnode[V], shift uint, h uint64, v V, same func(V) 
 	kid, _, _ = e.setIn(kid, shift+hbits, e.hash(o), o, never[V])
 	kid, _, _ = e.setIn(kid, shift+hbits, h, v, never[V])
 	n.dataMap &^= bit
-	n.data = removeAt(n.data, di)
+	n.data = slices.Delete(n.data, di, di+1)
 	n.nodeMap |= bit
-	n.kids = insertAt(n.kids, ki, kid)
+	n.kids = slices.Insert(n.kids, ki, kid)
 	return n, none, false
 }
 
@@ -220,7 +221,7 @@ func (e *heditor[V]) delIn(n *hnode[V], shift uint, h uint64, same func(V) bool)
 	if shift >= hdepth {
 		for i, o := range n.data {
 			if same(o) {
-				n.data = removeAt(n.data, i)
+				n.data = slices.Delete(n.data, i, i+1)
 				return n, o
 			}
 		}
@@ -231,7 +232,7 @@ func (e *heditor[V]) delIn(n *hnode[V], shift uint, h uint64, same func(V) bool)
 		i := bits.OnesCount32(n.dataMap & (bit - 1))
 		o := n.data[i]
 		n.dataMap &^= bit
-		n.data = removeAt(n.data, i)
+		n.data = slices.Delete(n.data, i, i+1)
 		return n, o
 	}
 
@@ -240,31 +241,16 @@ func (e *heditor[V]) delIn(n *hnode[V], shift uint, h uint64, same func(V) bool)
 	switch {
 	case len(kid.kids) == 0 && len(kid.data) == 0:
 		n.nodeMap &^= bit
-		n.kids = removeAt(n.kids, i)
+		n.kids = slices.Delete(n.kids, i, i+1)
 	case len(kid.kids) == 0 && len(kid.data) == 1:
 		// A node with a single entry is replaced by the entry, so that equal maps have equal shapes.
 		n.nodeMap &^= bit
-		n.kids = removeAt(n.kids, i)
+		n.kids = slices.Delete(n.kids, i, i+1)
 		n.dataMap |= bit
-		n.data = insertAt(n.data, bits.OnesCount32(n.dataMap&(bit-1)), kid.data[0])
+		n.data = slices.Insert(n.data, bits.OnesCount32(n.dataMap&(bit-1)), kid.data[0])
 	default:
 		n.kids[i] = kid
 	}
 
 	return n, old
-}
-
-func insertAt[T any](s []T, i int, v T) []T {
-	var zero T
-	s = append(s, zero)
-	copy(s[i+1:], s[i:])
-	s[i] = v
-	return s
-}
-
-func removeAt[T any](s []T, i int) []T {
-	var zero T
-	copy(s[i:], s[i+1:])
-	s[len(s)-1] = zero
-	return s[:len(s)-1]
 }

@@ -2,10 +2,10 @@ package avro
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"math"
 	"strconv"
+	"uuid"
 
 	"sluice.io/sluice/connectors/cdc/serde/connect"
 )
@@ -383,11 +383,6 @@ func (r *run) anything(n *node) bool {
 
 func appendUUID(dst, b []byte) []byte {
 	dst = append(dst, '"')
-	for i, end := range [...]int{4, 6, 8, 10, 16} {
-		if i > 0 {
-			dst = append(dst, '-')
-		}
-		dst = hex.AppendEncode(dst, b[[...]int{0, 4, 6, 8, 10}[i]:end])
-	}
+	dst, _ = uuid.UUID(b).AppendText(dst) // It cannot fail.
 	return append(dst, '"')
 }

@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"math"
@@ -345,22 +346,12 @@ func compare(a, b connectors.Value, t schema.Type) int {
 			return -1
 		}
 
-		return order(x, y)
+		return cmp.Compare(x, y)
 	case schema.String, schema.Binary:
 		return strings.Compare(a.Str, b.Str)
 	case schema.Decimal:
 		return columnar.CompareDecimals(a, b)
 	}
 
-	return order(a.Int, b.Int)
-}
-
-func order[T ~int32 | ~int64 | float64](a, b T) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
+	return cmp.Compare(a.Int, b.Int)
 }

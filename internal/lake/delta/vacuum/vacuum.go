@@ -164,12 +164,7 @@ func Make(ctx context.Context, s *delta.Snapshot, o Options) (*Plan, error) {
 }
 
 func below(roots []string, rel string) bool {
-	for _, r := range roots {
-		if strings.HasPrefix(rel, r) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(rel, root) })
 }
 
 // hidden reports whether vacuum must ignore a path: a file or folder whose name begins with _ or ., except change data
