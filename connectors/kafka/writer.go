@@ -11,6 +11,7 @@ import (
 	"github.com/IBM/sarama"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 )
 
@@ -234,13 +235,13 @@ func (w *Writer) Add(ctx context.Context, topic string, records ...connectors.Re
 		return fmt.Errorf("write to topic %s: it was not opened", topic)
 	}
 	if len(w.waiting) == 0 {
-		signal(w.wake)
+		delay.Wake(w.wake)
 	}
 
 	for i := range records {
 		p := partitions[0]
 		if key := records[i].Key; key != nil && len(partitions) > 1 {
-			p = partitions[int(murmur2(key)&0x7fffffff)%len(partitions)]
+			p = partitions[connectors.PartitionOfKey(key, len(partitions))]
 		}
 
 		if p.open.count == 0 {
@@ -272,7 +273,7 @@ func (w *Writer) Flush(ctx context.Context) error {
 func (w *Writer) await(ctx context.Context, done func() bool) error {
 	for w.err == nil && !done() {
 		if len(w.waiting) > 0 {
-			signal(w.hurry)
+			delay.Wake(w.hurry)
 		}
 		changed := w.changed
 		w.mu.Unlock()
@@ -296,13 +297,6 @@ func (w *Writer) update(change func()) {
 	change()
 	close(w.changed)
 	w.changed = make(chan struct{})
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // send takes all waiting records and delivers them, again and again.

@@ -15,9 +15,9 @@ import (
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/text/redact"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/source/pipe"
@@ -233,9 +233,7 @@ func (s *Source) Run(ctx context.Context) error {
 			_, _ = s.connectAndMeasure(ctx, s.position)
 		}
 
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}
@@ -331,10 +329,6 @@ func (s *Source) ask(ctx context.Context, do func(context.Context, *session) err
 	}
 
 	return <-req.done // do may use the caller's variables, and its requests have deadlines
-}
-
-func invalidf(format string, args ...any) error {
-	return cluster.Errorf(cluster.ErrInvalid, format, args...)
 }
 
 // timed calls f with the deadline of a request.

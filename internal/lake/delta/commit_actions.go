@@ -15,10 +15,6 @@ import (
 
 // build returns the actions of the commit on its current base, after checking the rules of a commit.
 func (c *Commit) build(txnID string) (*Actions, error) {
-	if c.err != nil {
-		return nil, c.err
-	}
-
 	// A clock that is behind must not shorten the life of tombstones.
 	now := c.table.now().UnixMilli()
 	if !c.base.Timestamp.IsZero() {
@@ -93,8 +89,7 @@ func (c *Commit) buildFiles(actions *Actions, now int64) {
 func (c *Commit) checkProgress(metadata *Metadata, protocol *Protocol) error {
 	if retention, ok := metadata.Configuration[PropTxnRetention]; ok && len(c.progress) > 0 {
 		return &UnsupportedError{
-			Write:    true,
-			Protocol: protocol,
+			Write: true,
 			Reason: fmt.Sprintf("its property %s=%s allows writers to discard the recorded progress, so rows would be duplicated; "+
 				"remove it: ALTER TABLE … UNSET TBLPROPERTIES ('%s')", PropTxnRetention, retention, PropTxnRetention),
 		}
@@ -102,10 +97,7 @@ func (c *Commit) checkProgress(metadata *Metadata, protocol *Protocol) error {
 
 	// The commit moves the txns in c.progress, and only depends on those in c.expected. The version -1 stands for a missing txn.
 	for _, p := range slices.Concat(c.progress, c.expected) {
-		got, ok := c.base.Txn(p.appID)
-		if !ok {
-			got = -1
-		}
+		got := c.base.TxnVersion(p.appID)
 		if want := max(p.from, -1); got != want {
 			return fmt.Errorf("%w: %s is at %d in version %d, not at %d", ErrProgress, p.appID, got, c.base.Version, want)
 		}

@@ -34,19 +34,7 @@ const (
 
 // Each calls f for all items concurrently, and stops at the first error.
 func Each[T any](ctx context.Context, items []T, f func(context.Context, T) error) error {
-	g, running := guard.WithContext(ctx)
-	g.SetLimit(Parallel)
-	for _, item := range items {
-		if running.Err() != nil {
-			break
-		}
-		g.Go(func() error { return f(running, item) })
-	}
-
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	return ctx.Err()
+	return guard.UntilError(ctx, Parallel, items, f)
 }
 
 // List returns the objects with a prefix whose keys follow after.
@@ -219,10 +207,7 @@ type MergeState struct {
 
 // MergeStateNumber returns the number of the merge state that belongs to a version of a silver table, or -1 if it has none.
 func MergeStateNumber(s *delta.Snapshot) int64 {
-	if number, ok := s.Txn(progress.Of(s, "").StateID()); ok {
-		return number
-	}
-	return -1
+	return s.TxnVersion(progress.Of(s, "").StateID())
 }
 
 // ReadMergeState reads a merge state of a silver table.

@@ -52,7 +52,6 @@ type Options struct {
 
 // Plan lists what Execute would delete.
 type Plan struct {
-	Version   int64           // the version that was examined
 	Retention time.Duration   // as used
 	Files     []objstore.Info // to delete, in the order of their keys
 	Bytes     int64
@@ -101,7 +100,7 @@ func Make(ctx context.Context, s *delta.Snapshot, o Options) (*Plan, error) {
 		return fail(err)
 	}
 
-	p := &Plan{Version: s.Version, Retention: retention}
+	p := &Plan{Retention: retention}
 	prefix := ""
 	if t.Path() != "" {
 		prefix = t.Path() + "/"
@@ -165,12 +164,7 @@ func Make(ctx context.Context, s *delta.Snapshot, o Options) (*Plan, error) {
 }
 
 func below(roots []string, rel string) bool {
-	for _, r := range roots {
-		if strings.HasPrefix(rel, r) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(roots, func(root string) bool { return strings.HasPrefix(rel, root) })
 }
 
 // hidden reports whether vacuum must ignore a path: a file or folder whose name begins with _ or ., except change data
