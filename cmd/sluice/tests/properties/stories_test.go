@@ -153,7 +153,8 @@ func TestARetryPrintsNoVariableOfAPath(t *testing.T) {
 
 func TestAnApprovalRevealsNoOtherColumnOfTheStoredRows(t *testing.T) {
 	tell(t, func(s story) {
-		s.run(createSink + "cdc.format=upsert silver.keys=id silver.columns.mask=mail,phone columns.new=review columns.approved=shop.orders.id")
+		s.run(createSink + "cdc.format=debezium-flat silver.keys=id silver.columns.mask=mail,phone " +
+			"columns.new=review columns.approved=shop.orders.id")
 		s.send(`{"id":1,"mail":"ada@example.com","phone":"555-0100"}`)
 		s.run("connector put c --patch silver.columns.mask=mail columns.approved=shop.orders.id,shop.orders.phone --reveal")
 		s.send(`{"id":2,"mail":"bo@example.com","phone":"555-0200","color":"red"}`)
