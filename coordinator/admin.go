@@ -20,21 +20,12 @@ import (
 
 type raftServer = raftnode.Server
 
-// Drain marks a node so that its tasks move to other nodes and it gets no new ones, until Undrain. If wait is set it
-// returns once the node has no tasks left or ctx ends.
-func (c *Coordinator) Drain(ctx context.Context, node string, wait bool) error {
-	if err := c.drain(ctx, node, true, false); err != nil || !wait {
-		return err
-	}
-	err := c.m.until(ctx, func(s *state.State) bool { return len(s.Owned(node)) == 0 })
-	if err != nil {
-		left := view(c.m, func(s *state.State) []cluster.Assignment { return s.Owned(node) })
-		return fmt.Errorf("drain node %s: %d tasks are still assigned to it: %w", node, len(left), errors.Join(cluster.ErrTimeout, err))
-	}
-	return nil
+// Drain marks a node so that its tasks move to other nodes and it gets no new ones, until Undrain. It does not wait for the moves.
+func (c *Coordinator) Drain(ctx context.Context, node string) error {
+	return c.drain(ctx, node, true, false)
 }
 
-// DrainUntilRestart is like Drain without waiting, but the mark ends when the node starts again. It is for nodes that
+// DrainUntilRestart is like Drain, but the mark ends when the node starts again. It is for nodes that
 // are about to be stopped.
 func (c *Coordinator) DrainUntilRestart(ctx context.Context, node string) error {
 	return c.drain(ctx, node, true, true)
@@ -78,9 +69,6 @@ func (c *Coordinator) Snapshot(ctx context.Context, w io.Writer) error {
 	}
 	return nil
 }
-
-// Compact takes a Raft snapshot on this node and trims its log.
-func (c *Coordinator) Compact(ctx context.Context) error { return c.node.Snapshot(ctx) }
 
 // maxRestore limits the size of a snapshot to restore.
 const maxRestore = 48 << 20

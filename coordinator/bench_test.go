@@ -81,10 +81,11 @@ func BenchmarkHandOver(b *testing.B) {
 		eventually(b, "the node to have tasks", func() bool { return len(n.tasks()) > 0 })
 		k.settled(13)
 		began := time.Now()
-		if err := n.c.Drain(context.Background(), n.opts.NodeID, true); err != nil {
+		if err := n.c.Drain(context.Background(), n.opts.NodeID); err != nil {
 			b.Fatal(err)
 		}
 
+		eventually(b, "the node to have no tasks", func() bool { return len(n.tasks()) == 0 })
 		k.settled(13)
 		took = append(took, time.Since(began))
 		if err := n.c.Undrain(context.Background(), n.opts.NodeID); err != nil {

@@ -109,13 +109,13 @@ func TestLeaveDrainRemoveAndTransfer(t *testing.T) {
 	}
 
 	k.settled(10)
-	if err := k.nodes[1].c.Drain(ctx, "n1", true); err != nil {
+	if err := k.nodes[1].c.Drain(ctx, "n1"); err != nil {
 		t.Fatal(err)
 	}
 
 	eventually(t, "n1 to run nothing", func() bool { return len(k.nodes[0].tasks()) == 0 })
 	k.settled(10)
-	if err := k.nodes[1].c.Drain(ctx, "nobody", true); !errors.Is(err, cluster.ErrNotFound) {
+	if err := k.nodes[1].c.Drain(ctx, "nobody"); !errors.Is(err, cluster.ErrNotFound) {
 		t.Fatal(err)
 	}
 	if err := k.nodes[2].c.Undrain(ctx, "n1"); err != nil {

@@ -1,5 +1,5 @@
 // Package coordinator maintains what the cluster has agreed on. It forms the cluster, keeps the connectors and the
-// owners of their tasks in a Raft log, and moves tasks when nodes join, leave or fail. The worker uses Owned, Release
+// owners of their tasks in a Raft log, and moves tasks when nodes join, leave or fail. The worker uses Owned, ReleaseAll
 // and Report; the REST API uses Create, Put, Patch and the like.
 //
 // The package does not know Kafka or Delta. Discovery returns what a connector consists of, and Options.Validate checks

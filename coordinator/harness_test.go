@@ -189,7 +189,7 @@ func (n *testNode) work(ctx context.Context, c *Coordinator) {
 			if a.Revoked {
 				if !n.hold {
 					delete(n.running, id)
-					n.wg.Go(func() { _ = c.Release(ctx, id, a.Epoch) })
+					n.wg.Go(func() { _ = c.ReleaseAll(ctx, map[cluster.TaskID]uint64{id: a.Epoch}) })
 				}
 				continue
 			}

@@ -159,21 +159,6 @@ func (m *machine) waitIndex(ctx context.Context, index uint64) error {
 	}
 }
 
-// until waits until f holds of the state.
-func (m *machine) until(ctx context.Context, f func(*state.State) bool) error {
-	for {
-		ch := m.applied.wait()
-		if view(m, f) {
-			return nil
-		}
-		select {
-		case <-ch:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
 // viewKey identifies a result of cachedView.
 type viewKey struct{ what, connector string }
 

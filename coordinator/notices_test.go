@@ -291,7 +291,7 @@ func TestAReleaseWaitsForTheNoticesOfItsTask(t *testing.T) {
 		c.outgoing.mu.Unlock()
 
 		began := time.Now()
-		expect.NoError(t, c.Release(t.Context(), a.Task.ID, a.Epoch))
+		expect.NoError(t, c.ReleaseAll(t.Context(), map[cluster.TaskID]uint64{a.Task.ID: a.Epoch}))
 		if c.outgoing.hasChangesOf(map[cluster.TaskID]uint64{a.Task.ID: a.Epoch}) && time.Since(began) < c.timing.Lease {
 			t.Error("the task was released before its change was sent")
 		}

@@ -40,13 +40,8 @@ func (c *Coordinator) Owned() ([]cluster.Connector, []cluster.Assignment, <-chan
 	return c.m.st.Connectors(), mine, changed
 }
 
-// Release releases a task. It returns when the cluster has agreed, so that the next owner may start. It is not an error
-// if this node does not own the task under that epoch.
-func (c *Coordinator) Release(ctx context.Context, id cluster.TaskID, epoch uint64) error {
-	return c.ReleaseAll(ctx, map[cluster.TaskID]uint64{id: epoch})
-}
-
-// ReleaseAll is like Release for several tasks, which share one entry in the log.
+// ReleaseAll releases tasks with one entry in the log. It returns when the cluster has agreed, so that the next owners may start. It is not
+// an error if this node does not own a task under its epoch.
 func (c *Coordinator) ReleaseAll(ctx context.Context, epochs map[cluster.TaskID]uint64) error {
 	c.awaitNoticesOf(ctx, epochs)
 

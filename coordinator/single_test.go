@@ -237,7 +237,7 @@ func TestRecreatedTopicIsNoticedAfterAGap(t *testing.T) {
 	eventually(t, "tasks", func() bool { return len(n.tasks()) == 3 })
 	b.set()
 	eventually(t, "no tasks", func() bool { return len(n.tasks()) == 0 })
-	if err := n.c.Compact(t.Context()); err != nil { // the removed entries are in the snapshot
+	if err := n.c.node.Snapshot(t.Context()); err != nil { // the removed entries are in the snapshot
 		t.Fatal(err)
 	}
 
@@ -284,7 +284,7 @@ func TestRestartKeepsEverythingUnderNewEpochs(t *testing.T) {
 		}
 	}
 
-	if err := n.c.Compact(t.Context()); err != nil {
+	if err := n.c.node.Snapshot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	n.restart()

@@ -130,7 +130,7 @@ func TestDrainWaitsForTheNextOwner(t *testing.T) {
 			t.Parallel()
 			f := startFollowers(t, 0)
 			owner := f.owner()
-			eventually(t, "the drain to be agreed", func() bool { return owner.c.Drain(t.Context(), owner.opts.NodeID, false) == nil })
+			eventually(t, "the drain to be agreed", func() bool { return owner.c.Drain(t.Context(), owner.opts.NodeID) == nil })
 			next := f.awaitFollowers(1, true)[0]
 			building := cluster.KeyIndex{Following: true, Percent: 99}
 			f.report(next, building)

@@ -33,7 +33,7 @@ func TestNodeStopsAtANewerCommand(t *testing.T) {
 	if err := n.end(); !errors.Is(err, cluster.ErrTooNew) || !strings.Contains(err.Error(), "command version") {
 		t.Fatalf("the node ended with: %v", err)
 	}
-	if err := n.c.Compact(t.Context()); err == nil {
+	if err := n.c.node.Snapshot(t.Context()); err == nil {
 		t.Fatal("a halted node took a snapshot")
 	}
 

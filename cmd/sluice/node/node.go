@@ -441,7 +441,7 @@ func (n *Node) leave(ctx context.Context) {
 // drainMember implements draining for REST, without waiting for the end.
 func (n *Node) drainMember(ctx context.Context, member string, on bool) error {
 	if on {
-		return n.coord.Drain(ctx, member, false)
+		return n.coord.Drain(ctx, member)
 	}
 	return n.coord.Undrain(ctx, member)
 }

@@ -52,7 +52,7 @@ func TestANodeWithoutASecretGetsNoTasksAndStopsARollingRestart(t *testing.T) {
 	expect.Contains(t, n1.until("/sluice/v1/cluster", "cannot load connector shop"), secret)
 
 	// A drain would give the tasks to the idle n3.
-	h.must(n1.coord.Drain(t.Context(), "n2", false))
+	h.must(n1.coord.Drain(t.Context(), "n2"))
 	n1.awaitNoTasksOn("n2")
 	n1.awaitRunningWithout("shop", "n3")
 	h.flows(n1)
@@ -65,7 +65,7 @@ func TestANodeWithoutASecretGetsNoTasksAndStopsARollingRestart(t *testing.T) {
 	n3.awaitReadiness(http.StatusOK, "ok")
 
 	// With no other node left, the tasks fail on n3. They leave when one is back, and so does the leadership.
-	h.must(n1.coord.Drain(t.Context(), "n1", false))
+	h.must(n1.coord.Drain(t.Context(), "n1"))
 	n1.awaitNoTasksOn("n1")
 	n1.until("/connectors/shop/status", "FAILED")
 	proc.Eventually(t, time.Minute, "n3 leads", func() (bool, string) {

@@ -170,9 +170,6 @@ func (s *Shop) Ends() map[string][]int64 {
 // DeadLetters returns the coordinates of all records so far that cannot be decoded.
 func (s *Shop) DeadLetters() []Coordinates { return append([]Coordinates(nil), s.letters...) }
 
-// Now is the shop's clock.
-func (s *Shop) Now() time.Time { return time.UnixMicro(s.now).UTC() }
-
 // AdvanceTo moves the clock forward to t, but never back.
 func (s *Shop) AdvanceTo(t time.Time) { s.now = max(s.now, t.UnixMicro()) }
 

@@ -132,7 +132,7 @@ const runPrefix = "events-"
 func writeRun(ctx context.Context, s *delta.Snapshot, aggregateType string, most int64, next func() (row, error)) (files []delta.Add,
 	err error) {
 	partition := delta.NewPartition(delta.PartitionValue{Name: partitioned, Value: aggregateType})
-	run := rows.PartitionFolder(s.Metadata, s.Schema(), partition) + runPrefix + uuid.New().String()
+	run := rows.PartitionFolder(s.Metadata, partition) + runPrefix + uuid.New().String()
 	b := columnar.NewBuilder(fileSchema)
 	defer b.Release()
 

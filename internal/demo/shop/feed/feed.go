@@ -273,14 +273,6 @@ func (f *Feed) Write(ctx context.Context, n int) error {
 	return f.flush(ctx)
 }
 
-// Drain writes the delayed events, so that the tables match Shop().Expected.
-func (f *Feed) Drain(ctx context.Context) error {
-	for _, r := range f.shop.Drain() {
-		f.produce(ctx, r)
-	}
-	return f.flush(ctx)
-}
-
 // Save writes the rest and saves the state. It must not be called during Run.
 func (f *Feed) Save(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)

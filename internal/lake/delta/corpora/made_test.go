@@ -144,7 +144,7 @@ func madeFile(t *testing.T, s *delta.Snapshot, name string, from, to int) delta.
 			Value: fmt.Sprintf("p %d/ä", from%3),
 			Null:  from == 0,
 		})
-		name = rows.PartitionFolder(s.Metadata, s.Schema(), o.Partition) + name
+		name = rows.PartitionFolder(s.Metadata, o.Partition) + name
 	}
 
 	a, err := rows.WriteFile(context.Background(), s, name, sc, one(rec), o)

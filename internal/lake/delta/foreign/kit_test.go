@@ -127,7 +127,7 @@ func (k *kit) write(n, p int, o rows.WriteOptions) delta.Add {
 	}
 
 	o.Partition = k.partition(p)
-	name := fmt.Sprintf("%spart-%05d.parquet", rows.PartitionFolder(k.s.Metadata, k.s.Schema(), o.Partition), k.file)
+	name := fmt.Sprintf("%spart-%05d.parquet", rows.PartitionFolder(k.s.Metadata, o.Partition), k.file)
 	k.file++
 	a, err := rows.WriteFile(k.ctx, k.s, name, sc, one(b.NewRecord()), o)
 	k.must(err)

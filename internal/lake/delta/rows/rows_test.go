@@ -385,8 +385,6 @@ func FuzzPartitionValue(f *testing.F) {
 
 func TestPartitionFolder(t *testing.T) {
 	t.Parallel()
-	sc := schema.Schema{Fields: []schema.Field{{Name: "p", Type: schema.Of(schema.String), Nullable: true},
-		{Name: "q", Type: schema.Of(schema.Long), Nullable: true}}}
 	m := &delta.Metadata{PartitionColumns: []string{"p", "q"}}
 	for value, want := range map[string]string{
 		"2026-01-31":             "p=2026-01-31/q=__HIVE_DEFAULT_PARTITION__/",
@@ -396,7 +394,7 @@ func TestPartitionFolder(t *testing.T) {
 		"":                       "p=__HIVE_DEFAULT_PARTITION__/q=__HIVE_DEFAULT_PARTITION__/",
 	} {
 		p := delta.NewPartition(delta.PartitionValue{Name: "p", Value: value, Null: value == ""}, delta.PartitionValue{Name: "q", Null: true})
-		if got := PartitionFolder(m, sc, p); got != want {
+		if got := PartitionFolder(m, p); got != want {
 			t.Errorf("%q: %q, want %q", value, got, want)
 		}
 	}

@@ -224,7 +224,7 @@ func EncodePath(name string) string {
 // the values are in the log and folders are only a convention. But Polars 2.1 takes them from the folders, so either
 // all files of a table should have them or none. (If the path in the log has an escape, for a space or other special
 // characters, Polars also returns rows that deletion vectors have deleted.)
-func PartitionFolder(m *delta.Metadata, sc schema.Schema, p delta.Partition) string {
+func PartitionFolder(m *delta.Metadata, p delta.Partition) string {
 	mapping, err := MappingOf(m)
 	if err != nil || mapping != columnar.MapNone {
 		return "" // physical names mean nothing to people

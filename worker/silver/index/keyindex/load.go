@@ -72,7 +72,7 @@ func (m *memoryTables) enter(from *runs.Entry) {
 // enterEnded adds an ended version, and notes its key if that has the same version already.
 func (m *memoryTables) enterEnded(e index.Entry) {
 	spot := index.SpotOf(e)
-	if m.keyed && m.ended.Began(e.Hash, spot, nil) {
+	if m.keyed && m.ended.Began(e.Hash, spot) {
 		*m.duplicates = append(*m.duplicates, e.Hash)
 	}
 	m.ended.Add(e.Hash, spot)

@@ -43,9 +43,9 @@ type place struct {
 
 // newChangeData starts the change data feed of a commit. It returns nil if the feed is disabled or readers can derive the changes without
 // it: when the commit only adds rows, or only removes rows without rewriting a file or removing one that has a deletion vector.
-func (d *Draft) newChangeData(ctx context.Context) (*changeData, error) {
+func (d *Draft) newChangeData(ctx context.Context) *changeData {
 	if !d.ChangeDataFeed || len(d.Gone) == 0 || (d.Rows == 0 && !d.CopyOnWrite && !d.removesVector()) {
-		return nil, nil
+		return nil
 	}
 	f := &changeData{d: d, ctx: ctx, sch: d.rowWriter.Columns.Schema, replaced: map[place]bool{}, files: map[string]*table.Writer{}}
 	f.sch.Fields = append(slices.Clip(f.sch.Fields), schema.Field{Name: cdf.ColumnType, Type: schema.Of(schema.String), Nullable: true})
@@ -56,7 +56,7 @@ func (d *Draft) newChangeData(ctx context.Context) (*changeData, error) {
 		}
 	}
 
-	return f, nil
+	return f
 }
 
 // removesVector reports whether a file with a deletion vector loses its last rows. delta-rs derives wrong deletes from such a commit. The

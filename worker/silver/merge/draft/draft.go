@@ -111,10 +111,7 @@ func (d *Draft) WriteRows(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.changeData, err = d.newChangeData(ctx)
-	if err != nil {
-		return err
-	}
+	d.changeData = d.newChangeData(ctx)
 
 	files := d.Keys.Files
 	for n, span := range spans {
