@@ -8,6 +8,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/cluster"
 )
 
 // step is a request with the expected answer. If want begins with "=" it is the whole body, otherwise the body must
@@ -266,11 +268,26 @@ func TestGoldenCreateAndUpdate(t *testing.T) {
 	})
 }
 
+func TestOnlyAStoredConnectorMayBeNamedByDots(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil)
+	w.run([]step{
+		{do: "POST /connectors", body: create(".."), status: 400, want: "choose another name"},
+		{do: "PUT /connectors/%2E/config", body: sinkConfig(), status: 400, want: "choose another name"},
+	})
+
+	w.cluster.enter("..", map[string]string{"name": "..", "connector.class": "LakehouseSink", "topics": "t"}, cluster.TargetRunning)
+	w.run([]step{
+		{do: "PATCH /connectors/%2E%2E/config", body: `{"topics":"u"}`, status: 200},
+		{do: "DELETE /connectors/%2E%2E", status: 204},
+	})
+}
+
 func TestNamesRoundTrip(t *testing.T) {
 	t.Parallel()
 	for i, name := range []string{"a b", "q?x", "h#x", "semi;x", "amp&x", "[b]", `q"u'o`, "Ünï", "🚰", "pl+us", "100%",
 		`back\slash`, "a/b",
-		"{x}", "..", "a//b", "%2F"} {
+		"{x}", "...", "a//b", "%2F"} {
 		w := newWorld(t, nil)
 		body, err := json.Marshal(map[string]any{
 			"name": name,

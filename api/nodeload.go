@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"sluice.io/sluice/internal/apitypes"
@@ -41,14 +42,21 @@ func (s *Server) shownNodes(ctx context.Context) (out []shownNode) {
 		}
 	}
 
-	for _, m := range s.members() {
-		c := conditions[m.ID]
+	members := s.members()
+	hasLeader := slices.ContainsFunc(members, func(m apitypes.Member) bool { return m.Leader })
+	for _, m := range members {
+		c, wasAsked := conditions[m.ID]
+		if wasAsked && !hasLeader { // Only a leader keeps Alive up to date.
+			m.Alive = c.Problem == ""
+		}
+
 		problem := c.DiskProblem
 		if !m.Alive {
 			problem = c.Problem
 		}
 		out = append(out, shownNode{Member: m, Zone: c.Zone, Unfit: c.Fitness.Problem(), Problem: problem, Load: loadOf(c.Usage)})
 	}
+
 	return out
 }
 

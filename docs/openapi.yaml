@@ -1190,7 +1190,8 @@ paths:
       tags: [Setup]
       summary: Parse a connector file
       description: >-
-        Returns the connectors that the text of a configuration file declares. It creates nothing. Requires the reader role.
+        Returns the connectors that the text of a configuration file declares. It creates nothing, and refuses a property that is set
+        twice. Requires the reader role.
       x-permission: reader
       requestBody:
         required: true

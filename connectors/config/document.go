@@ -3,6 +3,7 @@ package config
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"maps"
@@ -23,6 +24,8 @@ type Document struct {
 	State string `json:"state,omitempty"`
 
 	literal map[string]bool
+	// repetition is the error for a property that occurs twice in the lines of a properties file, or nil.
+	repetition error
 }
 
 // Literal reports whether the value of a key is to be taken as it is, and not as @FILE or as a number with a unit. A file says so by
@@ -44,9 +47,27 @@ func literalKeys(object json.RawMessage) map[string]bool {
 // of these, and the answer of GET /connectors?expand=info. And the properties files of Kafka Connect.
 //
 // Arrays, objects and units become the strings that their keys take.
-func Documents(text string) ([]Document, error) { return FileDocuments("", text) }
+//
+// A property that is set twice is refused, because one of its values would be lost.
+func Documents(text string) ([]Document, error) {
+	_, err := jsontext.NewDecoder(strings.NewReader(text), jsontext.AllowInvalidUTF8(true)).ReadValue()
+	if at, ok := errors.AsType[*jsontext.SyntacticError](err); ok && errors.Is(err, jsontext.ErrDuplicateName) {
+		return nil, setTwice(at.JSONPointer.LastToken(), 1+strings.Count(text[:at.ByteOffset], "\n"))
+	}
 
-// FileDocuments is Documents for the text of a file. Its name decides whether lines of "key: value" are YAML or properties.
+	all, err := FileDocuments("", text)
+	if len(all) == 1 && all[0].repetition != nil {
+		return nil, all[0].repetition
+	}
+	return all, err
+}
+
+func setTwice(key string, line int) error {
+	return &textfile.Error{Line: line, Column: 1, Problem: key + " is set twice", Hint: "keep one, and give it all the values that you need"}
+}
+
+// FileDocuments is Documents for the text of a file. Its name decides whether lines of "key: value" are YAML or properties. Of a repeated
+// property in JSON or in properties the last one counts, as in Kafka Connect.
 func FileDocuments(name, text string) ([]Document, error) {
 	all, err := parseDocuments(strings.ToLower(filepath.Ext(name)), text)
 	for _, d := range all {
@@ -123,7 +144,12 @@ func propertiesDocument(text string) ([]Document, error) {
 
 	config := make(map[string]string, len(ps))
 	literal := map[string]bool{}
+	var repetition error
 	for _, p := range ps {
+		if _, isRepeated := config[p.Key]; isRepeated {
+			repetition = setTwice(p.Key, p.Line)
+		}
+
 		literal[p.Key] = strings.HasPrefix(p.RawValue, `\`)
 		if strings.ContainsAny(p.RawKey, "{}\"`") || strings.HasPrefix(p.RawKey, "//") {
 			return nil, &textfile.Error{
@@ -145,7 +171,7 @@ func propertiesDocument(text string) ([]Document, error) {
 		config[p.Key] = p.Value
 	}
 
-	return []Document{{Name: config["name"], Config: config, literal: literal}}, nil
+	return []Document{{Name: config["name"], Config: config, literal: literal, repetition: repetition}}, nil
 }
 
 func unmarshal(text string, into any) error {

@@ -66,6 +66,20 @@ func TestFileDocuments(t *testing.T) {
 	}
 }
 
+func TestOnlyAFileMayRepeatAProperty(t *testing.T) {
+	t.Parallel()
+
+	for _, text := range []string{"a=1\na=2", "a: 1\na: 2", `{"a": "1",` + "\n" + `"a": "2"}`, `[{"config": {"a": 1,` + "\n" + `"a": 2}}]`} {
+		_, err := Documents(text)
+		expect.Error(t, err, "line 2", text)
+		expect.Error(t, err, "a is set twice", text)
+		expect.Equal(t, expect.Must(FileDocuments("", text))[0].Config["a"], "2", text)
+	}
+
+	_, err := Documents(`{"config": {"a": "1"}, "config": {"b": "2"}}`)
+	expect.Error(t, err, "config is set twice")
+}
+
 func TestAMistakeInAPropertiesFileHasItsLine(t *testing.T) {
 	t.Parallel()
 

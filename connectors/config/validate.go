@@ -167,6 +167,7 @@ func Validate(props map[string]string) Report {
 func Check(ctx context.Context, p *Plugin, props map[string]*string, d Defaults, reach Reach) Report {
 	e := evaluate(p, props, d)
 	e.refuseUnknownReferences()
+	e.refuseDotName()
 	if e.translation != nil {
 		slices.SortStableFunc(e.report.Warnings, e.translation.compareWarnings)
 	}
@@ -212,6 +213,13 @@ func Check(ctx context.Context, p *Plugin, props map[string]*string, d Defaults,
 	}
 
 	return e.report
+}
+
+// refuseDotName refuses the new names that HTTP clients remove from the path of a URL.
+func (e *evaluation) refuseDotName() {
+	if name := e.get("name").text; (name == "." || name == "..") && !e.isStored("name") {
+		e.fail("name", "a URL cannot contain the names . and .., so choose another name")
+	}
 }
 
 // note appends a sentence to the documentation of a key.

@@ -55,7 +55,9 @@ export function configuration(section, name) {
     await f.settle();
     const now = await catchUp(), keys = changes(), conflicts = keys.filter((k) => now[k] !== before[k]);
     if (keys.length === 0) { toast("Nothing was changed."); return; }
-    if (!await f.check()) { toast("Please correct this first: " + f.problems().map(([k, e]) => `${k}: ${e}`).slice(0, 3).join(" "), "bad"); return; }
+    if (!await f.check()) return;
+
+    const effects = f.effects(), rebuild = effects.find((effect) => effect.kind === "rebuild");
     const patch = Object.fromEntries(keys.map((k) => [k, f.values[k] ?? null]));
     const said = Object.fromEntries(keys.map((k) => [k, k in f.values ? shown(k, f.values[k]) : null]));
     const command = keys.every((k) => k in f.values) ? sluice("connector", "put", name, "--patch", ...keys.map((k) => `${k}=${said[k]}`)) : curl("PATCH", rest + "/config", JSON.stringify(said));
@@ -63,7 +65,7 @@ export function configuration(section, name) {
       conflicts.map((k) => notice(`Somebody else has changed ${k} since you opened this form. Saving replaces their change.`, "bad")),
       table(["Key", "Now", "Then"], keys.map((k) =>
         [k, h("td", {class: "before stored"}, shown(k, now[k])), h("td", {class: "after stored"}, shown(k, f.values[k]))])),
-      f.effects().map((effect) => notice(effect, "wait")),
+      effects.map((effect) => notice(effect.text, "wait")),
       h("p", {class: "muted"}, "The tasks restart with it, and continue where they are."), how(command),
       h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done(false)}, "Continue editing"),
         h("button", {type: "button", class: conflicts.length > 0 ? "danger" : "primary", onclick: () => done(true)},
@@ -74,7 +76,8 @@ export function configuration(section, name) {
     if (keys.some((k) => latest[k] !== now[k])) return save(); // It was changed while the dialog was open.
     await ask(rest + "/config", {method: "PATCH", body: patch});
     await load();
-    show(after, h("div", {class: "notice"}, h("p", {}, "Saved. This applies to new records. To apply it to earlier records and to dead letters, rebuild their table from bronze."),
+    show(after, rebuild ? notice("Saved. " + rebuild.text) : h("div", {class: "notice"},
+      h("p", {}, "Saved. This applies to new records. To apply it to earlier records and to dead letters, rebuild their table from bronze."),
       h("p", {}, button("Rebuild tables…", "operator", () => remake(name)))));
     after.scrollIntoView({block: "nearest"});
   }

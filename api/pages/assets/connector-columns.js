@@ -40,7 +40,7 @@ export function columnList(section, name) {
   const action = (way, c) => button(way + "…", "operator", async () => {
     if (!await (way === "Approve" ? approve(c) : hideColumn(way, c))) return;
 
-    toast(c.silver === "shown" ? "Saved. Rebuild the table to apply this to its earlier rows." : "Saved.");
+    toast("Saved.");
     await load();
     search.focus();
   }, {class: "quiet", "aria-label": `${way} ${c.column} of ${c.topic}`});

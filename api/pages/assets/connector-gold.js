@@ -1,15 +1,14 @@
 // @ts-check
 // The query of a gold connector, and how fresh its table is.
-import {ago, ask, h, number, show} from "./ui.js";
+import {ago, ask, dateAndTime, h, number, show} from "./ui.js";
 import {at, failed, severity, stat} from "./kit.js";
-import {localTime} from "./clock.js";
 
 /** @typedef {import("./kit.js").Table} Table */
 
 // A gold table has no lag in records. Its task reports a wait instead, while the tables that it reads are ahead of it.
 export function goldFreshness(/** @type {Table|undefined} */ table) {
   if (table?.state !== "RUNNING") return "Not updated";
-  if (table.wait) return "Behind since " + localTime(table.wait.since_ms).slice(0, 19);
+  if (table.wait) return "Behind since " + dateAndTime(table.wait.since_ms);
   if (severity(table) > 0 || table.trouble) return "May be stale";
   return table.last_commit_ms ? "Up to date" : "Not computed yet";
 }

@@ -58,8 +58,8 @@ async function loadNames() {
 }
 
 function nameFault() {
-  if (/^\.\.?$/.test(name.value.trim())) return "An address cannot contain the names . and .., so choose another name.";
-  return takenName() ? `The connector ${takenName()} exists already. Choose another name.` : "";
+  if (takenName()) return `The connector ${takenName()} exists already. Choose another name.`;
+  return name.value.trim() && (checked.problems?.find(([key]) => key === "name")?.[1] ?? "");
 }
 
 function showStatus() {
@@ -141,9 +141,9 @@ async function create() {
   await database?.settle();
   if (!name.value.trim()) { name.setAttribute("aria-invalid", "true"); name.focus(); toast("Enter a name.", "bad"); return; }
   await loadNames();
-  if (nameFault()) { name.focus(); toast(nameError.textContent, "bad"); return; }
+  if (takenName()) { name.focus(); toast(nameError.textContent, "bad"); return; }
   if (versions.checkVisibility() && !versions.reportValidity()) return;
-  if (!await f.check()) { toast("Please correct this first: " + f.problems().map(([k, e]) => `${k}: ${e}`).slice(0, 3).join(" "), "bad"); return; }
+  if (!await f.check()) return;
   const lacks = readsDatabase() ? await obstacles(draft.config()) : [];
   if (lacks.length > 0 && !await dialog("The database is not ready", (done) => [...lacks, h("div", {class: "actions"},
     h("button", {type: "button", onclick: () => done(false)}, "Cancel"), h("button", {type: "button", onclick: () => done(true)}, "Create anyway"))], true)) return;

@@ -4,6 +4,7 @@ import {ask, h, notice, show, toast} from "./ui.js";
 import {at, isLiteral, matcher, text} from "./kit.js";
 
 const fixed = ["name", "connector.class"]; // these are on the page that has the form
+const retryPause = 5000; // in milliseconds
 const long = /\.(query|model|mapping)$/;
 // first has the keys that most people start with.
 const first = ["topics", "topics.regex", "gold.query", "events.model", "cdc.format", "silver.keys", "lake.url", "database.hostname", "database.port",
@@ -43,6 +44,7 @@ export function form({values, about, connector, adopt, changed, sampled}) {
 
   // While the text has edits that are not in values, unread is set. If they cannot be parsed, textFault says why.
   let unread = false, textFault = "", typing = null;
+  let refusal = null; // the toast that says why the form could not be saved
   const refuse = (e) => toast(e.message, "bad");
 
   async function mode(toText, pressed) {
@@ -138,6 +140,7 @@ export function form({values, about, connector, adopt, changed, sampled}) {
     }
 
     const path = `/connector-plugins/${encodeURIComponent(kind)}/config/validate?warnings=true` + (connector ? "&connector=" + encodeURIComponent(connector) : "");
+    let mayRecover = false; // A node or a lake may come back. Other errors are final, since a database may lock out repeated logins.
     try {
       const body = {...values, "connector.class": kind, ...(name && {name})};
       const r = await ask(path + "&reach=" + reach, {method: "PUT", body});
@@ -149,12 +152,16 @@ export function form({values, about, connector, adopt, changed, sampled}) {
       show(fault);
       reached = reach;
       draw();
+      mayRecover = reach && problems().some(([key]) => key === "lake.url");
       if (!reach && r.error_count === 0) slow = setTimeout(() => check(true), 1000);
+      if (reach && r.error_count === 0) refusal?.remove();
     } catch (e) {
       if (turn !== asked) return false;
       report = null;
       show(fault, notice(e.message, "bad"));
+      mayRecover = e.status === 0 || e.status >= 500;
     }
+    if (mayRecover && element.isConnected) slow = setTimeout(() => check(reach), retryPause);
     changed?.(problems(), report && {warnings: report.warnings ?? [], reached, masks: !!masks.warning, versions: report.default_versions_max});
     warnOfMasks();
     return report?.error_count === 0;
@@ -338,9 +345,9 @@ export function form({values, about, connector, adopt, changed, sampled}) {
   return {
     element, values, problems, refresh, set, settle, warnOfMasks,
     hasUnreadText: () => unread,
-    // effects returns what the last check has found that the change does to existing tables.
-    effects: () => (report?.effects ?? []).map((effect) => effect.text),
-    // check validates everything, including lake and broker, and moves the focus to the first error.
+    // effects returns what the last check has found that the change does to existing tables, as {kind, text}.
+    effects: () => report?.effects ?? [],
+    // check validates everything, including lake and broker. It reports the errors, and moves the focus to the first one.
     async check() {
       await settle();
       strict = true;
@@ -350,6 +357,9 @@ export function form({values, about, connector, adopt, changed, sampled}) {
       const first = element.querySelector('[aria-invalid="true"]');
       for (let d = first?.closest("details"); d; d = d.parentElement.closest("details")) d.open = true;
       first?.focus();
+
+      const errors = problems().slice(0, 3).map(([key, why]) => `${key}: ${why}`).join(" ");
+      if (!fine) refusal = toast(errors ? "Please correct this first: " + errors : "The check did not finish. Try again.", "bad");
       return fine;
     },
   };

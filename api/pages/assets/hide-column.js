@@ -1,7 +1,7 @@
 // @ts-check
 // The dialog that masks a column in silver, or excludes it. It shows the node's warnings before anything is saved.
 import {ask, h, notice, show} from "./ui.js";
-import {at, button, concealed, dialog, failed, how, sluice} from "./kit.js";
+import {at, button, concealed, dialog, how, sluice} from "./kit.js";
 
 /** @typedef {{sink: string, topic: string, column: string, bronze: string, silver: string}} Column */
 
@@ -85,18 +85,23 @@ export async function hideColumn(way, {sink, topic, column, bronze, silver}) {
     save.disabled = true;
     show(verdict, h("p", {class: "muted"}, "Checking…"));
     clearTimeout(timer);
-    timer = setTimeout(() => check(mine).catch((e) => mine === turn && failed(verdict, e)), 300);
+    timer = setTimeout(() => check(mine).catch((e) => mine === turn && fail(e)), 300);
+  }
+
+  function fail(/** @type {Error} */ e) {
+    save.disabled = true;
+    show(verdict, notice(e.message, "bad"), h("p", {}, h("button", {type: "button", onclick: review}, "Try again")));
   }
 
   let close = (/** @type {boolean} */ _) => {};
   const save = button(way, "operator", async () => {
     try {
       const {patch} = await plan();
-      if (JSON.stringify(patch) !== reviewed) throw new Error("Somebody has just changed the connector. Cancel, and try again.");
+      if (JSON.stringify(patch) !== reviewed) throw new Error("Somebody has just changed the connector, so nothing was saved.");
       await ask(route, {method: "PATCH", body: patch});
       close(true);
     } catch (e) {
-      failed(verdict, e);
+      fail(e);
     }
   }, {class: "primary"});
 

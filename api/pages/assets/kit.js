@@ -1,5 +1,5 @@
 // What the pages of the console share: the board that keeps them up to date, the caller's rights, and equivalent commands.
-import {ask, badge, follow, h, linked, notice, number, Refused, show, textOf, toast} from "./ui.js";
+import {ask, badge, follow, h, linked, notice, number, Refused, show, textOf, timeOfDay, toast} from "./ui.js";
 import {cell, membersOf, parse} from "./value.js";
 
 export const main = document.getElementById("main");
@@ -67,7 +67,7 @@ export function board({of, connector}, changed, doubt) {
     state(connected, why) {
       live.className = "badge " + (connected ? "ok" : "wait");
       live.textContent = connected ? "Live" : "Reconnecting";
-      warn(connected ? "" : why + (last ? ` This page shows the state of ${last.toLocaleTimeString()}. It reconnects automatically.` : ""));
+      warn(connected ? "" : why + (last ? ` This page shows the state of ${timeOfDay(last)}. It reconnects automatically.` : ""));
       clearTimeout(leaderless);
       leaderless = null;
     },

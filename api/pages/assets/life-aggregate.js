@@ -1,6 +1,6 @@
 // @ts-check
 // The life of a row that an event store maintains: the events of its aggregate.
-import {ask, h, notice} from "./ui.js";
+import {ask, dateAndTime, h, notice} from "./ui.js";
 import {at, count, how, sluice} from "./kit.js";
 import {cell, membersOf, parse} from "./value.js";
 
@@ -34,5 +34,5 @@ export async function aggregateEvents({connector: store, path}, /** @type {strin
 
 const step = (e) => h("li", {class: "idle"},
   h("div", {class: "row"}, h("b", {}, e.event_type),
-    h("span", {class: "muted small"}, `${new Date(e.created_at).toLocaleString()} · version ${e.event_version}`)),
+    h("span", {class: "muted small"}, `${dateAndTime(e.created_at)} · version ${e.event_version}`)),
   e.event_data && h("dl", {class: "facts mono"}, membersOf(e.event_data).map(([name, v]) => [h("dt", {}, name), h("dd", {}, cell(v))])));

@@ -1,6 +1,6 @@
 // @ts-check
 // The life of a row: each of its events, what it changed, and why it won or lost.
-import {ask, badge, h, notice, show} from "./ui.js";
+import {ask, badge, dateAndTime, h, notice, show} from "./ui.js";
 import {at, count, dialog, failed, how, ownColumn, sh, tablePage} from "./kit.js";
 import {aggregateEvents, isReadModel} from "./life-aggregate.js";
 import {cell, membersOf, parse, valueText} from "./value.js";
@@ -90,7 +90,7 @@ function timeline(table, /** @type {StoryEvent[]} */ events) {
   return [h("ol", {class: "timeline"}, steps.slice(-most).reverse().map(({e, before}) => {
     const [word, kind, why] = outcomes[e.did]?.(e) ?? [e.did, "idle", ""];
     return h("li", {class: kind}, h("div", {class: "row"}, h("b", {}, e.operation || "record"), badge(word, kind),
-      h("span", {class: "muted small"}, Date.parse(e.time) > 0 && new Date(e.time).toLocaleString() + " · ", recordLink(table, e.event))),
+      h("span", {class: "muted small"}, Date.parse(e.time) > 0 && dateAndTime(e.time) + " · ", recordLink(table, e.event))),
     h("p", {class: "muted"}, why, e.late && " It arrived late, after a newer event.", e.from_key && ` The key was ${pairs(e.from_key)} before.`,
       e.to_key && ` The key became ${pairs(e.to_key)}.`), e.did !== "repeat" && changes(e, before));
   })), steps.length > most && h("p", {class: "muted"}, `The command below also lists ${count(steps.length - most, "older event")}.`)];

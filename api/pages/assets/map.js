@@ -1,5 +1,5 @@
 // The task map: the tasks of each node, their moves, and what they wait for.
-import {ask, badge, h, number, show, toast} from "./ui.js";
+import {ask, badge, h, number, show, timeOfDay, toast} from "./ui.js";
 import {at, board, button, count, dialog, how, keyed, limits, main, redraw, sluice} from "./kit.js";
 import {absence} from "./absence.js";
 import {compare} from "./names.js";
@@ -48,7 +48,7 @@ function follow() {
     if (first || !was || was.node === t.node) continue;
     before.get(id).moved = Date.now();
     quiet.hidden = true;
-    moves.prepend(h("li", {}, h("time", {class: "muted"}, new Date().toLocaleTimeString()), " ", h("b", {}, t.connector), ` ${what(t)}: ${was.node || "nowhere"} → ${t.node || "nowhere"}`));
+    moves.prepend(h("li", {}, h("time", {class: "muted"}, timeOfDay(Date.now())), " ", h("b", {}, t.connector), ` ${what(t)}: ${was.node || "nowhere"} → ${t.node || "nowhere"}`));
     while (moves.childElementCount > 50) moves.lastElementChild.remove();
   }
   for (const id of before.keys()) if (!tasks.has(id)) before.delete(id);

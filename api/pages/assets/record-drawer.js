@@ -3,11 +3,12 @@
 import {h} from "./ui.js";
 import {count, dialog} from "./kit.js";
 import {cell} from "./value.js";
-import {localTime} from "./clock.js";
+import {localTime, zone} from "./clock.js";
 import {header, payload, pretty} from "./payload.js";
 import {changeOf, keyFilter, keyText, operationBadge} from "./record.js";
 
 const fact = (name, value) => (value ? [h("dt", {}, name), h("dd", {class: "mono"}, value)] : null);
+const timeFact = (name, moment) => fact(name, localTime(moment) && `${localTime(moment)} ${zone}`);
 
 function fieldTable(row, {fields, isCompared, sides}) {
   const headings = {before: "Before", after: row.after ? "After" : "Value"}, marks = {before: "del", after: "ins"};
@@ -48,8 +49,8 @@ export function openRecord(row, findKey) {
         !!key && h("button", {type: "button", onclick: () => { close(); findKey(keyFilter(row)); }}, "All records with this key")),
       h("dl", {class: "facts"}, fact("Topic", row.topic), fact("Position", `partition ${row.partition}, offset ${row.offset}`),
         fact("Source table", [row.source_db, row.source_schema, row.source_table].filter(Boolean).join(".")),
-        fact("Time in the source", localTime(row.source_ts_ms)), fact("Time in Kafka", localTime(row.kafka_timestamp)),
-        fact("Time in bronze", localTime(row.processed_at))),
+        timeFact("Time in the source", row.source_ts_ms), timeFact("Time in Kafka", row.kafka_timestamp),
+        timeFact("Time in bronze", row.processed_at)),
       row.operation === null && h("p", {class: "notice wait"},
         "This record was not decoded. Look for the reason in the ", h("a", {href: letters}, "dead letters"), "."),
       change.fields.length > 0 && fieldTable(row, change),

@@ -46,15 +46,17 @@ function decoded(table) {
 }
 
 // hasText looks for a text as it is and as JSON writes it, both in what was sent and in what is shown. A row is shown as it was sent,
-// except for its numbers and times. So are keys and values, unless some are encoded.
+// except for its numbers and times. So is a key, unless some are encoded, but its schema is no data. Only a key that matches is decoded.
 function hasText(/** @type {string} */ text, {key, value, before, after}, /** @type {boolean} */ hasEncoded) {
-  const sent = [sql`"after"`, sql`"before"`, sql`CAST(kafka_key AS string)`, sql`CAST(kafka_value AS string)`];
+  const sentKey = sql`CAST(kafka_key AS string)`;
+  const shownKey = sql`coalesce(${key}, ${sentKey})`, shownValue = sql`coalesce(${value}, CAST(kafka_value AS string))`;
   const mayBeEscaped = /[^\w .,:@-]/.test(text);
   const matches = (column) =>
     (mayBeEscaped ? sql`regexp_matches(${column}, ${"(?i)" + spellings(text)})` : sql`contains(lower(${column}), lower(${text}))`);
   const mayHaveShownValue = /\d/.test(text) && /^[\d\s.+TZ-]+$|[":,[\]{}]/i.test(text);
-  const shown = mayHaveShownValue ? [key, value, before, after] : hasEncoded ? [key, value] : [];
-  return anyOf(...[...sent, ...shown].map(matches));
+  const inKey = mayHaveShownValue || hasEncoded ? matches(shownKey) : sql`CASE WHEN ${matches(sentKey)} THEN ${matches(shownKey)} ELSE FALSE END`;
+  const others = [sql`"after"`, sql`"before"`, hasEncoded && shownValue, ...mayHaveShownValue ? [before, after] : []];
+  return anyOf(...others.filter(Boolean).map(matches), inKey);
 }
 
 // hasEncodedRecords reports whether a table has more than Debezium's JSON envelopes. The statistics of its files usually answer that.

@@ -4,6 +4,8 @@ import {h, number, show} from "./ui.js";
 import {failed, ownColumn, rows} from "./kit.js";
 import {cell, valueText} from "./value.js";
 import {life} from "./life.js";
+import {binary} from "./clause.js";
+import {bytesOf} from "./payload.js";
 
 /** @typedef {[column: string, operator: string, value: string]} Filter */
 
@@ -12,7 +14,7 @@ const pageSize = 50;
 const sortedUpTo = 1000000;
 
 const quote = (/** @type {string} */ name) => `"${name.replaceAll('"', '""')}"`;
-const compare = (op) => (c) => `${c} ${op} ?`;
+const compare = (op) => (c, value = "?") => `${c} ${op} ${value}`;
 const operators = {
   "=": compare("="), "≠": compare("IS DISTINCT FROM"), "<": compare("<"), "≤": compare("<="), ">": compare(">"), "≥": compare(">="),
   contains: (c) => `strpos(lower(CAST(${c} AS string)), lower(?)) > 0`, "is NULL": (c) => `${c} IS NULL`, "is not NULL": (c) => `${c} IS NOT NULL`,
@@ -20,6 +22,17 @@ const operators = {
 const takesValue = (op) => !op.endsWith("NULL");
 const numeric = (c) => /^(byte|short|integer|long|float|double|decimal)/.test(c.type);
 const hasOrder = (c) => !/^(struct|array|map|variant)/.test(c.type);
+
+// condition returns the SQL of a filter, and its parameters. Values are typed as they are shown: bytes in Base64, nested ones as JSON.
+function condition(table, /** @type {Filter} */ [name, op, value]) {
+  const {type} = table.columns.find((c) => c.name === name);
+  const column = op === "contains" && /^(struct|array|map)/.test(type) ? `to_json(${quote(name)})` : quote(name);
+  if (type !== "binary" || !takesValue(op)) return {text: operators[op](column), params: takesValue(op) ? [value] : []};
+
+  const isBase64 = /^([A-Za-z\d+/]{4})*([A-Za-z\d+/]{2}==|[A-Za-z\d+/]{3}=)?$/.test(value);
+  if (op === "contains" || !isBase64) throw new Error(`The column ${name} is binary. Compare it with a whole value in Base64, as it is shown.`);
+  return {text: operators[op](column, binary(bytesOf(value)).text), params: []};
+}
 
 // rowBrowser returns the elements that show the rows of a table, which is an answer of GET /sluice/v1/tables/{path} with its key.
 export function rowBrowser(t) {
@@ -66,10 +79,11 @@ export function rowBrowser(t) {
     chips.hidden = filters.length === 0;
     const order = [...sort ? [quote(sort) + (down ? " DESC" : "")] : [],
       ...keyed && (sort || t.rows <= sortedUpTo) ? t.key.filter((k) => k !== sort).map(quote) : []];
-    const sql = `SELECT * FROM ${t.query}` + (filters.length ? " WHERE " + filters.map(([c, op]) => operators[op](quote(c))).join(" AND ") : "") +
-      (order.length ? " ORDER BY " + order.join(", ") : "") + ` LIMIT ${pageSize + 1} OFFSET ${page * pageSize}`;
     try {
-      const all = (await rows(sql, {params: filters.filter(([, op]) => takesValue(op)).map((f) => f[2]), signal})).rows;
+      const conditions = filters.map((f) => condition(t, f));
+      const sql = `SELECT * FROM ${t.query}` + (filters.length ? " WHERE " + conditions.map((c) => c.text).join(" AND ") : "") +
+        (order.length ? " ORDER BY " + order.join(", ") : "") + ` LIMIT ${pageSize + 1} OFFSET ${page * pageSize}`;
+      const all = (await rows(sql, {params: conditions.flatMap((c) => c.params), signal})).rows;
       found = all.slice(0, pageSize);
       [back.disabled, next.disabled] = [page === 0, all.length <= pageSize];
       where.textContent = found.length ? `Rows ${number(page * pageSize + 1)} to ${number(page * pageSize + found.length)}` : "";

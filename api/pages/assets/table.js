@@ -1,6 +1,6 @@
 // @ts-check
 // One table: its rows, columns, history and place in the lake.
-import {ago, ask, bytes, h, notice, number, show, title} from "./ui.js";
+import {ago, ask, bytes, dateAndTime, h, notice, number, show, title} from "./ui.js";
 import {at, board, button, count, entries, failed, how, main, redraw, severity, sh, stat, tableCondition} from "./kit.js";
 import {remake} from "./anew.js";
 import {breakable, commonPrefix} from "./names.js";
@@ -63,7 +63,7 @@ function head(t) {
     notice(`This table is being rebuilt: ${number(t.rows_made_anew)} rows so far. Until the new table is complete you see the old one.`, "wait"),
   h("div", {class: "stats plain"}, stat("Rows", (t.rows_exact ? "" : "≥ ") + number(t.rows)), t.kind !== "bronze" && stat("Key", table.key.join(", ") || "none"),
     stat("Size", `${bytes(t.bytes)} in ${count(t.files, "file")}`), stat("Last commit", ago(t.committed)),
-    t.connector && stat("Complete as of", t.complete_as_of_ms ? new Date(t.complete_as_of_ms).toLocaleString() : "unknown"),
+    t.connector && stat("Complete as of", t.complete_as_of_ms ? dateAndTime(t.complete_as_of_ms) : "unknown"),
     t.connector && stat("Written by", t.abandoned ? "no connector" : h("a", {href: at("console", "connectors", t.connector)}, t.connector))),
   t.version !== table.version && h("p", {class: "muted"}, `The table is at version ${number(t.version)}, but this page shows version ` +
     `${number(table.version)}. Refresh to see the newest.`));

@@ -1,5 +1,5 @@
 // The tables of the lakes that connectors write to.
-import {ago, ask, bytes, empty, h, number, show} from "./ui.js";
+import {ago, ask, bytes, dateAndTime, empty, h, number, show} from "./ui.js";
 import {at, button, failed, how, main, matcher, severity, sh, tableCondition, tablePage} from "./kit.js";
 import {breakable, compare, shortener, untiered, widespread} from "./names.js";
 import {paging} from "./paging.js";
@@ -39,7 +39,7 @@ async function load() {
       h("td", {class: "number"}, number(t.rows)), h("td", {class: "number"}, number(t.files)),
       h("td", {class: "number"}, bytes(t.bytes), t.stored_bytes > t.bytes && h("div", {class: "small muted"}, `${bytes(t.stored_bytes)} stored`)),
       h("td", {class: "number"}, number(t.version)), h("td", {class: "number"}, t.committed_ms ? ago(t.committed_ms) : "–"),
-      h("td", {class: "number"}, t.complete_as_of_ms ? new Date(t.complete_as_of_ms).toLocaleString() : "unknown"))}));
+      h("td", {class: "number"}, t.complete_as_of_ms ? dateAndTime(t.complete_as_of_ms) : "unknown"))}));
     show(chips, ["", ...order.filter((k) => all.some((t) => t.kind === k))].map((k) => h("button", {type: "button", "aria-pressed": String(k === only), onclick: (e) => {
       only = k;
       for (const b of chips.children) b.setAttribute("aria-pressed", String(b === e.target));

@@ -232,10 +232,14 @@ export function duration(ms) {
   return Math.floor(s / size) + " " + unit + (rest ? " " + rest + " " + next[1] : "");
 }
 
+// dateAndTime and timeOfDay format a time (milliseconds or text) in the viewer's zone, which they name.
+export const dateAndTime = (moment) => new Date(moment).toLocaleString([], {timeZoneName: "short"});
+export const timeOfDay = (moment) => new Date(moment).toLocaleTimeString([], {timeZoneName: "short"});
+
 // ago returns an element that shows how long ago a time (milliseconds or text) was, and keeps that up to date.
 export function ago(moment) {
   const at = new Date(moment);
-  const e = h("time", {datetime: at.toISOString(), title: at.toLocaleString()});
+  const e = h("time", {datetime: at.toISOString(), title: dateAndTime(at)});
   say(e);
   clock ??= setInterval(() => { if (!document.hidden) document.querySelectorAll("time[datetime]").forEach(say); }, 1000);
   return e;
@@ -260,12 +264,13 @@ export function badge(state, kind = states[state] ?? "idle") {
   return h("span", {class: "badge " + kind}, state.length > 1 && state === state.toUpperCase() ? state[0] + state.slice(1).toLowerCase() : state);
 }
 
-// toast reports that something was done, or with kind "bad" why not. Errors stay until they are closed.
+// toast reports that something was done, or with kind "bad" why not. Errors stay until they are closed. It returns its element.
 export function toast(text, kind = "ok") {
   const t = h("div", {class: "toast " + kind}, h("p", {}, text), h("button", {class: "quiet", "aria-label": "Close", onclick: () => t.remove()}, "×"));
   if (kind === "bad") document.querySelector("#toasts .bad")?.remove(); // Errors stay until they are closed, and would pile up.
   document.getElementById("toasts").append(t);
   if (kind !== "bad") setTimeout(() => t.remove(), 5000);
+  return t;
 }
 
 // confirm asks for confirmation and returns the answer. action is the text of the button: {title, text, action: "Delete", danger: true}.

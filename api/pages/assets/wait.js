@@ -1,11 +1,11 @@
 // @ts-check
 // Why a table does not show some records yet.
-import {duration, h} from "./ui.js";
+import {dateAndTime, duration, h, timeOfDay} from "./ui.js";
 import {count} from "./kit.js";
 
 /** @typedef {{cause: string, reason: string, property?: string, since_ms: number, until_ms?: number, turn_ms?: number, behind?: boolean}} Wait */
 
-const clock = (/** @type {number} */ ms) => (Math.abs(Date.now() - ms) < 43200000 ? new Date(ms).toLocaleTimeString() : new Date(ms).toLocaleString());
+const clock = (/** @type {number} */ ms) => (Math.abs(Date.now() - ms) < 43200000 ? timeOfDay(ms) : dateAndTime(ms));
 
 /** waitText returns the reason for a wait, its expected end, and the property that changes it. For the cost limit, paceText has the advice. */
 export function waitText(/** @type {Wait} */ w) {

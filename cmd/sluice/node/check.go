@@ -131,13 +131,27 @@ func (n *Node) lakeError(ctx context.Context, url, problem string) error {
 // reach checks the services that a connector's configuration names, for validation.
 func (n *Node) reach(ctx context.Context, s *config.Sink) []config.Problem {
 	var out []config.Problem
-	if p := n.lakes.probe(ctx, s.LakeURL); p != "" {
+	if p := n.reachLake(ctx, s); p != "" {
 		out = append(out, config.Problem{Key: "lake.url", Reason: p})
 	}
 	out = append(out, schemaregistry.Reach(ctx, s)...)
 	out = append(out, n.reachBroker(ctx, "consumer.override.", s.ConsumerOverride)...)
 	out = append(out, n.reachBroker(ctx, "producer.override.", s.ProducerOverride)...)
 	return append(out, n.reachBroker(ctx, "admin.override.", s.AdminOverride)...)
+}
+
+// reachLake returns what is wrong with a connector's lake, or "". It does not contact the node's lake, or the one that the connector has
+// already, because their outage is no fault of the configuration.
+func (n *Node) reachLake(ctx context.Context, s *config.Sink) string {
+	stored, _ := n.coord.Connector(s.Name) // A new connector has no lake yet.
+	if s.LakeURL != n.o.Settings.LakeURL && s.LakeURL != config.OwnLake(stored.Config) {
+		return n.lakes.probe(ctx, s.LakeURL)
+	}
+
+	if err := n.lakes.check(ctx, s.LakeURL); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
 // reachBroker checks a Kafka client with properties of its own. The node's own broker was checked when the node
@@ -302,9 +316,12 @@ func (l *lakes) probeReading(ctx context.Context, url string) (_ objstore.Bucket
 		case err == nil, errors.Is(err, objstore.ErrNotFound):
 		case errors.Is(err, objstore.ErrPermission):
 			return nil, fmt.Sprintf("object storage denied access: %v; check the credentials of this process", err)
+		case errors.Is(ctx.Err(), context.DeadlineExceeded):
+			return nil, fmt.Sprintf("the storage did not answer in time: %v; check that it is running, and that this node can connect to it", err)
 		default:
 			return nil, fmt.Sprintf("the lake cannot be listed: %v; check that the bucket exists and the address is correct", err)
 		}
+
 		break
 	}
 

@@ -32,6 +32,8 @@ func TestConsoleDoesWhatItConfirmed(t *testing.T) {
 	t.Run("text of a connector", func(t *testing.T) { saveFromText(t, s) })
 	t.Run("new salt", func(t *testing.T) { changeTheSalt(t, s) })
 	t.Run("conflict", func(t *testing.T) { saveAfterSomebodyElse(t, s) })
+	t.Run("default review", func(t *testing.T) { decideOnNewColumns(t, s, br) })
+	t.Run("automatic rebuild", func(t *testing.T) { saveAFilter(t, s) })
 	t.Run("beginning a review", func(t *testing.T) { beginAReview(t, s) })
 	t.Run("approval", func(t *testing.T) { approveAColumn(t, s) })
 	t.Run("tiles", func(t *testing.T) { keepTilesAsSeen(t, s) })
@@ -73,7 +75,7 @@ func createFromText(t *testing.T, s session) {
 	fill(t, s.Page, "#key-topics", "users")
 	s.awaitTexts(t, formStatus, "The name is not allowed")
 	click(t, s.Page, "Create")
-	s.Wait(t, says(".toast", "choose another name"))
+	s.Wait(t, says(".toast", "choose another name")+" && "+says("#name-error", "choose another name"))
 
 	s.open(t, "/console/create")
 	fill(t, s.Page, "#name", "users")
@@ -111,6 +113,10 @@ func saveFromText(t *testing.T, s session) {
 	fill(t, s.Page, formText, `{"topics": "users" "silver.columns.exclude": "note"}`)
 	click(t, s.Page, "Review and save…")
 	s.Wait(t, says(".toast", "correct the text first: line 1")+` && !document.querySelector("dialog")`)
+
+	fill(t, s.Page, formText, "topics=users\nsilver.columns.mask=mail\nsilver.columns.mask=note")
+	click(t, s.Page, "Review and save…")
+	s.Wait(t, says(".toast", "line 3.*silver.columns.mask is set twice")+` && !document.querySelector("dialog")`)
 	discard(t, s)
 }
 
@@ -195,6 +201,48 @@ func dismissCountedLetters(t *testing.T, s session, br *broker.Broker) {
 	click(t, s.Page, "Dismiss…")
 	s.confirm(t, "Dismiss 38 ")
 	s.Wait(t, says("main", "No open dead letters"))
+}
+
+// decideOnNewColumns has a sink that reviews its new columns only because it hides one.
+func decideOnNewColumns(t *testing.T, s session, br *broker.Broker) {
+	write := func(lsn int, row string) {
+		br.Put(broker.Rec("staff", 0, cdctest.ID(lsn), cdctest.Event{After: row, LSN: lsn}.String()))
+	}
+
+	br.Topic("staff", 1)
+	write(1, `{"id":1,"pin":"a"}`)
+	s.put(t, "staff", map[string]string{"topics": "staff", "silver.columns.exclude": "pin"})
+	s.awaitRows(t, "silver/staff", 1)
+	write(2, `{"id":2,"pin":"b","phone":"c","wage":3}`)
+	s.awaitRows(t, "silver/staff", 2)
+
+	s.open(t, "/console/connectors/staff#columns")
+	press(t, s.Page, `[aria-label="Approve phone of staff"]`)
+	s.confirm(t, "Approve phone")
+	s.Wait(t, `!document.querySelector("[aria-label^='Approve phone']")`)
+
+	// The dialog can try again after the network has failed.
+	s.Eval(t, `window.realFetch = fetch; window.fetch = () => Promise.reject(new TypeError("Failed to fetch"))`, nil)
+	press(t, s.Page, `[aria-label="Exclude wage of staff"]`)
+	s.Wait(t, says("dialog .notice.bad", "does not answer"))
+	s.Eval(t, `window.fetch = window.realFetch`, nil)
+	click(t, s.Page, "Try again")
+	click(t, s.Page, "Exclude")
+	s.Wait(t, `!document.querySelector("dialog, [aria-label^=Approve]")`)
+}
+
+func saveAFilter(t *testing.T, s session) {
+	s.put(t, "plain", map[string]string{"topics": "staff", "bronze.path": "bronze/plain", "silver.path": "silver/plain"})
+	s.awaitRows(t, "silver/plain", 2)
+
+	s.open(t, "/console/connectors/plain#configuration")
+	fill(t, s.Page, "[type=search]", "silver.filter")
+	fill(t, s.Page, `#key-silver\.filter`, "after.id > 1")
+	click(t, s.Page, "Review and save…")
+	s.Wait(t, says("dialog", "will be rebuilt"))
+	click(t, s.Page, "Save")
+	s.Wait(t, says("main", "Saved. These tables will be rebuilt")+" && !"+button("Rebuild tables…"))
+	s.awaitRows(t, "silver/plain", 1)
 }
 
 func beginAReview(t *testing.T, s session) {

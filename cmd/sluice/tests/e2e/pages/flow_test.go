@@ -13,13 +13,19 @@ import (
 	"sluice.io/sluice/internal/testkit/s3"
 )
 
-func TestTheFlowShowsNoCountThatTheStoreHasNotGiven(t *testing.T) {
+// startStore starts object storage, and gives its credentials to the nodes that the test starts.
+func startStore(t *testing.T) *s3.Server {
+	t.Helper()
 	store := s3.Start(t, "minio")
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	for name, value := range store.Env() {
 		t.Setenv(name, value)
 	}
+	return store
+}
 
+func TestTheFlowShowsNoCountThatTheStoreHasNotGiven(t *testing.T) {
+	store := startStore(t)
 	br := broker.Start(t)
 	br.Topic("orders", 2)
 	br.Put(broker.Rec("orders", 0, cdctest.ID(1), cdctest.Event{After: cdctest.ID(1), LSN: 1}.String()))

@@ -1,19 +1,21 @@
-//go:build real
+//go:build real && unix
 
 package pages
 
 import (
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/browser"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// TestConsoleWithANodeAway kills one of three nodes while a connector needs attention.
+// TestConsoleWithANodeAway kills one of three nodes while a connector needs attention, and then freezes another one.
 func TestConsoleWithANodeAway(t *testing.T) {
 	br, lake := broker.Start(t), "file://"+t.TempDir()
 	br.Topic("users", 1)
@@ -45,4 +47,9 @@ func TestConsoleWithANodeAway(t *testing.T) {
 
 	s.open(t, "/console/map")
 	s.Wait(t, advice)
+
+	// No leader is left who could record that the second node is away.
+	expect.NoError(t, nodes[1].Signal(syscall.SIGSTOP))
+	s.open(t, "/")
+	s.Wait(t, says("main", "no leader")+" && "+texts(".nodes .badge")+` === "Up|Away|Away"`)
 }

@@ -94,6 +94,8 @@ func findTheEventOfARow(t *testing.T, s session, br *broker.Broker) {
 	s.search(t, "key", "1", "id=1")
 	s.search(t, "key", "other=1")
 	s.search(t, "text", "-0.05", large)
+	s.search(t, "text", "struct") // Only the schemas have this word.
+	s.search(t, "text", "int64")
 }
 
 func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
@@ -101,7 +103,8 @@ func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
 
 	write := writeInOrder(br, "mixed")
 	write(0, `{"shop": "a, \u003cb>ana<\/b>", "n": 7}`, cdctest.Event{After: fmt.Sprintf(`{"id":1,%q:%q}`, odd1, quote), LSN: 1}.String())
-	write(1, cdctest.ID(7), cdctest.Event{Op: "u", Before: `{"id":7,"n":0}`, After: `{"id":7,"n":1}`, LSN: 2}.String())
+	write(1, `{"schema":{"type":"struct","fields":[{"field":"id","type":"int32"}]},"payload":{"id":7}}`,
+		cdctest.Event{Op: "u", Before: `{"id":7,"n":0}`, After: `{"id":7,"n":1}`, LSN: 2}.String())
 	write(0, quote, odd1)
 	write(0, "\x01\xff", "\x01\xfe")
 	write(1, "", cdctest.Event{After: cdctest.ID(3), LSN: 3}.String())
@@ -126,6 +129,7 @@ func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
 	s.search(t, "text", odd2, composite)
 	s.search(t, "text", "<IMG", quote, composite)
 	s.search(t, "text", "' OR ''='")
+	s.search(t, "text", "struct")
 	s.search(t, "partition", "1", "none", "id=7")
 	s.search(t, "offset", "1-", "none", "0x01ff", quote)
 

@@ -18,9 +18,9 @@ type session struct {
 	base string
 }
 
-func newSession(t *testing.T, br *broker.Broker) session {
+func newSession(t *testing.T, br *broker.Broker, flags ...string) session {
 	t.Helper()
-	base, start := cluster(t, br)
+	base, start := cluster(t, br, flags...)
 	up(t, base, start())
 
 	p := browser.Start(t).Open(t, base+"/console", browser.Look{})

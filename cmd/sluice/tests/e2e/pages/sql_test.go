@@ -110,6 +110,12 @@ func fromQueryToTile(t *testing.T, b *browser.Browser, base string) {
 	p.Wait(t, texts(".tile h2")+` === "Its rows|By status"`)
 	p.Wait(t, `Math.round(document.querySelector(".board").offsetWidth / document.querySelector(".tile.bar").offsetWidth) === 4`)
 
+	click(t, p, "Change")
+	click(t, p, "Remove the tile")
+	p.Wait(t, says("[aria-labelledby=confirm]", "This deletes Its rows with its query"))
+	press(t, p, "dialog[open] [value=yes]")
+	p.Wait(t, texts(".tile h2")+` === "By status"`)
+
 	// Characters outside the first plane, and $from, have other lengths for the node than for the page.
 	p.Go(t, base+"/sql?sql="+url.QueryEscape("SELECT '🍵', $from,\n  nothing FROM gold.revenue"))
 	p.Wait(t, texts(".editor .wrong")+` === "nothing" && /^Line 2: /.test(document.querySelector("#fault").textContent)`)

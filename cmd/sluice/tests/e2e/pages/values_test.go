@@ -18,11 +18,11 @@ const (
 	oddEvent = `{"schema":{"type":"struct","name":"odd.Envelope","fields":[{"field":"op","type":"string"},
 		{"field":"before","type":"struct","optional":true,"fields":[]},
 		{"field":"after","type":"struct","optional":true,"fields":[{"field":"id","type":"string"},
-			{"field":"2027","type":"string"},{"field":"2026","type":"string"},
+			{"field":"2027","type":"string"},{"field":"2026","type":"string"},{"field":"hash","type":"bytes"},
 			{"field":"owner","type":"struct","fields":[{"field":"10","type":"int64"},{"field":"9","type":"string"}]}]},
 		{"field":"source","type":"struct","fields":[{"field":"ts_ms","type":"int64"},{"field":"table","type":"string"}]}]},
 		"payload":{"op":"c","before":null,"source":{"ts_ms":1,"table":"odd"},
-			"after":{"id":"a\r\nb","2027":"x  \ty","2026":"+49 170","owner":{"10":9007199254740993,"9":"z"}}}}`
+			"after":{"id":"a\r\nb","2027":"x  \ty","2026":"+49 170","hash":"AP/+YQ==","owner":{"10":9007199254740993,"9":"z"}}}}`
 	oddOwner = `{"10":9007199254740993,"9":"z"}`
 )
 
@@ -44,6 +44,8 @@ func TestConsoleShowsValuesExactly(t *testing.T) {
 	t.Run("read model", func(t *testing.T) { explainAnAggregate(t, s) })
 	t.Run("downloads", func(t *testing.T) { downloadFiles(t, s) })
 	t.Run("sorting and filters", func(t *testing.T) { sortAndFilter(t, s) })
+	t.Run("binary column", func(t *testing.T) { filterBytes(t, s) })
+	t.Run("zones", func(t *testing.T) { readZones(t, s) })
 	t.Run("line break in the editor", func(t *testing.T) { breakALine(t, s) })
 }
 
@@ -64,12 +66,12 @@ func followAnOddRow(t *testing.T, s session) {
 	shots(t, s.Page, "odd-rows")
 
 	click(t, s.Page, "Why?")
-	s.awaitTexts(t, ".timeline dt", "id", "2027", "2026", "owner")
+	s.awaitTexts(t, ".timeline dt", "id", "2027", "2026", "hash", "owner")
 	s.Wait(t, rendered(".timeline dd", oddOwner)+" && "+rendered(".timeline dd", "x  \ty"))
 	s.inspect(t, "odd-life")
 
 	click(t, s.Page, "odd-0-0")
-	s.awaitTexts(t, ".record-fields tbody th", "id", "2027", "2026", "owner")
+	s.awaitTexts(t, ".record-fields tbody th", "id", "2027", "2026", "hash", "owner")
 	s.Wait(t, rendered(".record-fields td", oddOwner))
 	shots(t, s.Page, "odd-record")
 }
@@ -145,6 +147,9 @@ func sortAndFilter(t *testing.T, s session) {
 	s.open(t, "/tables/silver/odd?sort=owner")
 	s.Wait(t, rendered("td", oddOwner)+` && !document.querySelector("[data-column=owner]")`)
 
+	s.open(t, "/tables/silver/odd?column=owner&op=contains&value="+url.QueryEscape(`"9":"z"`))
+	s.Wait(t, rendered("td", oddOwner))
+
 	s.open(t, "/tables/bronze/odd?column=offset&op=%3D&value=seven")
 	s.Wait(t, says("section .notice.bad", "seven"))
 	shots(t, s.Page, "filter-fault")
@@ -152,6 +157,31 @@ func sortAndFilter(t *testing.T, s session) {
 	var message string
 	s.Eval(t, `document.querySelector("section .notice.bad").textContent`, &message)
 	expect.Equal(t, strings.Contains(message, "at character"), false, message)
+}
+
+func filterBytes(t *testing.T, s session) {
+	const found, none, advice = "AP/.YQ==", "No row matches", "whole value in Base64"
+
+	for _, c := range []struct{ operator, value, want string }{
+		{"=", "AP/+YQ==", found}, {"≠", "AP/+YQ==", none}, {">", "AP8=", found}, {"contains", "AP/+", advice}, {"=", "it's", advice},
+	} {
+		s.open(t, "/tables/silver/odd?"+url.Values{"column": {"hash"}, "op": {c.operator}, "value": {c.value}}.Encode())
+		s.Wait(t, says("section :is(.panel, .notice)", c.want))
+	}
+}
+
+func readZones(t *testing.T, s session) {
+	const zone = `\d\s([AP]M )?P[SD]T`
+
+	s.open(t, "/tables/silver/odd")
+	s.Wait(t, says(".stats", "Complete as of.*"+zone))
+	click(t, s.Page, "Why?")
+	s.Wait(t, says(".timeline li", zone))
+	click(t, s.Page, "odd-0-0")
+	s.Wait(t, says("dialog .facts", `Time in Kafka[-\d :.]+America/Los_Angeles`))
+
+	s.open(t, "/tables")
+	s.Wait(t, says("tbody", zone))
 }
 
 func breakALine(t *testing.T, s session) {
