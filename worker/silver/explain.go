@@ -377,13 +377,25 @@ func (t *explainer) event(c *connectors.Change) StoryEvent {
 	}
 
 	if !c.After.IsZero() && c.Op != connectors.Delete {
-		names, values := t.shown(c.After)
+		names, values := t.shown(withRescuedTexts(c.After))
 		x.Values = t.m.jsonRow(c.After.Shape, names, values)
 	}
 	if c.Filtered {
 		x.Reason = "filtered out by silver.filter"
 	}
 	return x
+}
+
+// withRescuedTexts returns a row in which a value that is NULL only because its type cannot hold it has the text that the event had.
+func withRescuedTexts(row connectors.Row) connectors.Row {
+	row.Values = slices.Clone(row.Values)
+	for _, r := range row.Rescued() {
+		if r.Column < len(row.Values) && row.Values[r.Column].State != connectors.Present {
+			row.Values[r.Column] = connectors.Text(r.Text)
+		}
+	}
+
+	return row
 }
 
 // shown returns the columns of an event's row that belong in the story.

@@ -127,10 +127,11 @@ export const how = (...lines) => h("details", {class: "how"}, h("summary", {}, "
 const secretKey = new RegExp("password|secret|token|jaas|credential|passphrase|user.info|mask.salt|key.pem|azure.sas|connection-string|" +
   "(private|keystore|api|account).key|catalog.header|header.authorization", "i");
 
-// concealed returns the value of a property with dots in place of its secrets. A reference to a secret is not secret.
+// concealed returns the value of a property with a placeholder for its secrets, which the node refuses if a copied command sends it.
+// A reference to a secret is not secret.
 export function concealed(/** @type {string} */ key, /** @type {string} */ value) {
   if (/^\$\{[^}]*}$/.test(value)) return value;
-  return secretKey.test(key) ? "••••••" : value.replace(/(:\/\/[^\s/:@]*:)(?!\$\{)[^\s/]+@/g, "$1••••••@");
+  return secretKey.test(key) ? "[hidden]" : value.replace(/(:\/\/[^\s/:@]*:)(?!\$\{)[^\s/]+@/g, "$1[hidden]@");
 }
 
 // isLiteral reports whether an entry of columns.approved can name a column without approving others too.

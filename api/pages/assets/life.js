@@ -91,7 +91,8 @@ function timeline(table, /** @type {StoryEvent[]} */ events) {
     const [word, kind, why] = outcomes[e.did]?.(e) ?? [e.did, "idle", ""];
     return h("li", {class: kind}, h("div", {class: "row"}, h("b", {}, e.operation || "record"), badge(word, kind),
       h("span", {class: "muted small"}, Date.parse(e.time) > 0 && dateAndTime(e.time) + " · ", recordLink(table, e.event))),
-    h("p", {class: "muted"}, why, e.late && " It arrived late, after a newer event.", e.from_key && ` The key was ${pairs(e.from_key)} before.`,
+    h("p", {class: "muted"}, e.reason && e.did !== "refused" && `It was ${e.reason}. `, why,
+      e.late && " It arrived late, after a newer event.", e.from_key && ` The key was ${pairs(e.from_key)} before.`,
       e.to_key && ` The key became ${pairs(e.to_key)}.`), e.did !== "repeat" && changes(e, before));
   })), steps.length > most && h("p", {class: "muted"}, `The command below also lists ${count(steps.length - most, "older event")}.`)];
 }

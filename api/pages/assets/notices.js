@@ -41,6 +41,7 @@ export function notices(connector, most, information = false) {
       n.count > 1 && [`${number(n.count)} times, first `, ago(n.first_ms), ", last "], ago(n.last_ms)),
     n.repair && h("details", {class: "how", open: !/^sluice /.test(n.repair)}, h("summary", {}, "Repair"), copyable(n.repair))),
     h("div", {class: "row"},
+      n.kind === "column-held" && h("a", {class: "button", href: page + "#columns"}, "Review the columns"),
       /^sluice connector put /m.test(n.repair) && h("a", {class: "button", href: page + "#configuration"}, "Change the configuration"),
       /^sluice table rebuild /m.test(n.repair) && button("Rebuild…", "operator", () => remake(connector, {about: n.table})),
       button("Dismiss", "operator", dismiss(n))));

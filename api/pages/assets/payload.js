@@ -1,5 +1,6 @@
 // The bytes of a Kafka record, as text or as hexadecimal numbers.
 import {h, number} from "./ui.js";
+import {count} from "./kit.js";
 import {parse, valueText} from "./value.js";
 
 // header returns the value of a header, which is Base64, in readable form.
@@ -24,7 +25,7 @@ export function payload(name, base64) {
   };
   const choice = h("span", {class: "row", role: "group", "aria-label": name + " as"}, offered.map((w) => h("button", {type: "button", class: "quiet", onclick: () => draw(w)}, w)));
   draw(offered[0]);
-  return h("div", {}, h("div", {class: "row"}, h("h3", {}, name), h("span", {class: "muted small"}, `${number(bytes.length)} bytes`), choice), pre);
+  return h("div", {}, h("div", {class: "row"}, h("h3", {}, name), h("span", {class: "muted small"}, count(bytes.length, "byte")), choice), pre);
 }
 
 // parseExactly parses JSON like the rows of a table, and throws if the text is not JSON.

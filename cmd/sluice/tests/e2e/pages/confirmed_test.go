@@ -44,12 +44,15 @@ func TestConsoleDoesWhatItConfirmed(t *testing.T) {
 // patch changes properties of a connector, as another user would.
 func (s session) patch(t *testing.T, name, key, value string) {
 	t.Helper()
+	expect.Equal(t, s.tryPatch(t, name, key, value), "")
+}
 
-	var refusal string
+func (s session) tryPatch(t *testing.T, name, key, value string) (refusal string) {
+	t.Helper()
 	s.Eval(t, fmt.Sprintf(`fetch("/connectors/%s/config", {
 		method: "PATCH", headers: {"Content-Type": "application/json"}, body: JSON.stringify({%q: %q}),
 	}).then((answer) => answer.ok ? "" : answer.text())`, name, key, value), &refusal)
-	expect.Equal(t, refusal, "")
+	return refusal
 }
 
 // property returns what the node has stored for a key of a connector.
@@ -144,6 +147,11 @@ func changeTheSalt(t *testing.T, s session) {
 	expect.Contains(t, text, "silver/users")
 	expect.Equal(t, strings.Contains(text, "[object"), false, text)
 	expect.Equal(t, strings.Contains(text, "cinnamon"), false, text)
+
+	// The command of the dialog must not store its placeholder as the salt.
+	_, placeholder, _ := strings.Cut(text, "--patch 'silver.columns.mask.salt=")
+	placeholder, _, _ = strings.Cut(placeholder, "'")
+	expect.Contains(t, s.tryPatch(t, "users", "silver.columns.mask.salt", placeholder), "placeholder of a hidden secret")
 }
 
 func saveAfterSomebodyElse(t *testing.T, s session) {
@@ -216,7 +224,8 @@ func decideOnNewColumns(t *testing.T, s session, br *broker.Broker) {
 	write(2, `{"id":2,"pin":"b","phone":"c","wage":3}`)
 	s.awaitRows(t, "silver/staff", 2)
 
-	s.open(t, "/console/connectors/staff#columns")
+	s.open(t, "/console/connectors/staff")
+	click(t, s.Page, "Review the columns")
 	press(t, s.Page, `[aria-label="Approve phone of staff"]`)
 	s.confirm(t, "Approve phone")
 	s.Wait(t, `!document.querySelector("[aria-label^='Approve phone']")`)
@@ -243,6 +252,12 @@ func saveAFilter(t *testing.T, s session) {
 	click(t, s.Page, "Save")
 	s.Wait(t, says("main", "Saved. These tables will be rebuilt")+" && !"+button("Rebuild tables…"))
 	s.awaitRows(t, "silver/plain", 1)
+
+	s.open(t, "/tables/silver/plain")
+	click(t, s.Page, "Look up a key…")
+	fill(t, s.Page, "dialog input", "1")
+	click(t, s.Page, "Look up")
+	s.Wait(t, says(".timeline", "filtered out by silver.filter"))
 }
 
 func beginAReview(t *testing.T, s session) {

@@ -61,8 +61,8 @@ var sourceRestarts = regexp.MustCompile(`\b409 .*/source$`)
 // asksToReveal matches the answer with which a node makes the page ask before it reveals hidden data.
 var asksToReveal = regexp.MustCompile(`\b428 .*/config$`)
 
-// refusesText matches the answer to a text in a form that has a mistake.
-var refusesText = regexp.MustCompile(`\b400 .*/documents$`)
+// refusesText matches the answer to a text in a form that has a mistake, or to the placeholder of a secret.
+var refusesText = regexp.MustCompile(`\b400 .*/(documents|config)$`)
 
 // sound fails the test if there was an error in the page, if it sent requests to another host, or if axe finds
 // accessibility problems.

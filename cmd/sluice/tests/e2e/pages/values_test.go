@@ -19,10 +19,12 @@ const (
 		{"field":"before","type":"struct","optional":true,"fields":[]},
 		{"field":"after","type":"struct","optional":true,"fields":[{"field":"id","type":"string"},
 			{"field":"2027","type":"string"},{"field":"2026","type":"string"},{"field":"hash","type":"bytes"},
+			{"field":"seen","type":"string","optional":true,"name":"io.debezium.time.ZonedTimestamp"},
 			{"field":"owner","type":"struct","fields":[{"field":"10","type":"int64"},{"field":"9","type":"string"}]}]},
 		{"field":"source","type":"struct","fields":[{"field":"ts_ms","type":"int64"},{"field":"table","type":"string"}]}]},
 		"payload":{"op":"c","before":null,"source":{"ts_ms":1,"table":"odd"},
-			"after":{"id":"a\r\nb","2027":"x  \ty","2026":"+49 170","hash":"AP/+YQ==","owner":{"10":9007199254740993,"9":"z"}}}}`
+			"after":{"id":"a\r\nb","2027":"x  \ty","2026":"+49 170","hash":"AP/+YQ==","seen":"infinity",
+				"owner":{"10":9007199254740993,"9":"z"}}}}`
 	oddOwner = `{"10":9007199254740993,"9":"z"}`
 )
 
@@ -66,12 +68,12 @@ func followAnOddRow(t *testing.T, s session) {
 	shots(t, s.Page, "odd-rows")
 
 	click(t, s.Page, "Why?")
-	s.awaitTexts(t, ".timeline dt", "id", "2027", "2026", "hash", "owner")
-	s.Wait(t, rendered(".timeline dd", oddOwner)+" && "+rendered(".timeline dd", "x  \ty"))
+	s.awaitTexts(t, ".timeline dt", "id", "2027", "2026", "hash", "seen", "owner")
+	s.Wait(t, rendered(".timeline dd", oddOwner)+" && "+rendered(".timeline dd", "x  \ty")+" && "+rendered(".timeline dd", "infinity"))
 	s.inspect(t, "odd-life")
 
 	click(t, s.Page, "odd-0-0")
-	s.awaitTexts(t, ".record-fields tbody th", "id", "2027", "2026", "hash", "owner")
+	s.awaitTexts(t, ".record-fields tbody th", "id", "2027", "2026", "hash", "seen", "owner")
 	s.Wait(t, rendered(".record-fields td", oddOwner))
 	shots(t, s.Page, "odd-record")
 }
