@@ -66,13 +66,13 @@ function options({kind, time, unit}, data, into) {
     legend: {show: false},
     tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1000), "Etc/UTC"),
     scales: {
-      x: {time: !!time && !names, range: kind === "bar" ? bars : undefined},
+      x: {time: !!time && !names, range: kind === "bar" ? bars : time && data.x.length === 1 ? aroundMoment : undefined},
       y: scale, right: scale,
     },
     axes: [
       {
         ...axis, grid: {show: false}, size: time && !names ? 42 : 26, space: names ? 30 : 72,
-        ...(time && {values: (_, at, __, ___, step) => times(at, step, data.zone)}),
+        values: (_, at, __, ___, step) => (time ? times(at, step, data.zone) : at.map(digits)),
         ...(names && {splits: () => names.map((_, i) => i), values: (u, at) => labels(names, at, u.bbox.width / devicePixelRatio)}),
       },
       {...side, stroke: tint(false)},
@@ -94,7 +94,16 @@ function options({kind, time, unit}, data, into) {
 // ticks writes the numbers of an axis briefly, unless that makes two of them look the same.
 function ticks(at) {
   const brief = at.map(compact);
-  return new Set(brief).size === at.length ? brief : at.map((v) => String(Number(v.toPrecision(12))));
+  return new Set(brief).size === at.length ? brief : at.map(digits);
+}
+
+// digits writes a place on an axis without grouping, since it may be a year or an ID.
+const digits = (v) => String(Number(v.toPrecision(15)));
+
+// aroundMoment returns the axis for a single time or date, which would otherwise span years.
+function aroundMoment(u) {
+  const [at] = u.data[0], room = at % 86400 === 0 ? 86400 : 3600;
+  return [at - room, at + room];
 }
 
 // heights returns a range that begins at zero, unless a line is far from it.
@@ -151,7 +160,7 @@ function reader({names, time, unit, zone}) {
       const i = u.cursor.idx;
       tip.hidden = i == null || u.cursor.left < 0;
       if (tip.hidden) return;
-      const at = names ? names[i] : time ? moment(u.data[0][i], zone) : number(u.data[0][i]);
+      const at = names ? names[i] : time ? moment(u.data[0][i], zone) : String(u.data[0][i]);
       const rows = u.series.slice(1).map((s, k) => [s, u.data[k + 1][i], k]).filter(([, v]) => v != null).sort((a, b) => b[1] - a[1]);
       const key = ([s, v, k]) => h("span", {class: "key series-" + ((k % 8) + 1)}, s.label, " ", h("b", {}, withUnit(v, unit)));
       show(tip, h("b", {}, at), rows.slice(0, 8).map(key), rows.length > 8 && h("span", {class: "muted"}, `and ${rows.length - 8} more`));

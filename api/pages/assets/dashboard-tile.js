@@ -103,7 +103,8 @@ function series({rows, x, measures, by, from}, kind) {
   for (const r of rows) {
     if (r[x] === null && kind !== "text") { placeless++; continue; }
     const at = kind === "text" ? label(r[x]) : kind === "time" ? Date.parse(utc(r[x])) / 1000 : Number(r[x]);
-    if (kind === "time" && from && at < from) continue;
+    const lasts = /^[\d-]+$/.test(r[x]) ? 86400 : 0; // A date is in the range if any part of its day is.
+    if (kind === "time" && from && at + lasts < from) continue;
     const group = by ? label(r[by]) : "", heights = measures.map((m) => (r[m] === null ? null : Number(r[m])));
     places.add(at);
     if (!groups.has(group)) groups.set(group, new Map());
@@ -135,5 +136,5 @@ function utc(text) {
 function said({x, names, series, zone}, time, unit) {
   const at = (i) => names.slice(0, 20).map((n, k) => n + " " + withUnit(series[k][i], unit)).join(", ");
   if (typeof x[0] === "string") return x.slice(0, 20).map((n, i) => n + ": " + at(i)).join("; ");
-  return (time ? moment(x.at(-1), zone) : number(x.at(-1))) + ": " + at(x.length - 1);
+  return (time ? moment(x.at(-1), zone) : String(x.at(-1))) + ": " + at(x.length - 1);
 }

@@ -249,7 +249,7 @@ export async function csv(sql, dialect, /** @type {boolean} */ forSpreadsheets) 
   const got = await answer("/sluice/v1/sql", {accept: "text/csv; spreadsheet=" + forSpreadsheets, body: {sql, dialect}});
   const file = await got.blob().catch(brokenOff), [, why] = (await file.slice(-longestReason).text()).split(marker);
   if (why !== undefined) throw new Refused(500, why);
-  return file;
+  return forSpreadsheets ? new Blob(["\ufeff", file], {type: file.type}) : file; // Without this mark, Excel does not read UTF-8.
 }
 
 const longestReason = 8192; // in bytes, with its marker

@@ -139,9 +139,9 @@ async function tile() {
 }
 
 async function download() {
-  const text = query.text();
-  if (!text.trim()) { query.focus(); return; }
+  if (!await current()) return;
 
+  const text = query.text();
   const forSpreadsheets = await dialog("Download CSV", (close) => [
     h("p", {}, "A spreadsheet runs a text that begins with =, +, - or @ as a formula. The file for spreadsheets prevents that: " +
       "it has ' before such a text, as in '+49 170. The exact file has every value as it is stored."),

@@ -32,13 +32,13 @@ func TestConsoleDoesWhatItConfirmed(t *testing.T) {
 	t.Run("text of a connector", func(t *testing.T) { saveFromText(t, s) })
 	t.Run("new salt", func(t *testing.T) { changeTheSalt(t, s) })
 	t.Run("conflict", func(t *testing.T) { saveAfterSomebodyElse(t, s) })
-	t.Run("default review", func(t *testing.T) { decideOnNewColumns(t, s, br) })
-	t.Run("automatic rebuild", func(t *testing.T) { saveAFilter(t, s) })
 	t.Run("beginning a review", func(t *testing.T) { beginAReview(t, s) })
 	t.Run("approval", func(t *testing.T) { approveAColumn(t, s) })
 	t.Run("tiles", func(t *testing.T) { keepTilesAsSeen(t, s) })
 	t.Run("dead letters", func(t *testing.T) { dismissCountedLetters(t, s, br) })
 	t.Run("paused and drained", func(t *testing.T) { pauseAndDrain(t, s) })
+	t.Run("default review", func(t *testing.T) { decideOnNewColumns(t, s, br) })
+	t.Run("automatic rebuild", func(t *testing.T) { saveAFilter(t, s) })
 }
 
 // patch changes properties of a connector, as another user would.

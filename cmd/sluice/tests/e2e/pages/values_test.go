@@ -91,14 +91,22 @@ tiles:
 - {chart: table, sql: "SELECT 0.014 AS rate, 10115 AS postcode, TIMESTAMP '2026-03-14T01:02:03Z' AS t, owner FROM silver.odd"}
 - {chart: number, sql: "SELECT 0.014"}
 - {chart: bar, sql: "SELECT DATE '2026-03-01' AS d, 1 AS n UNION ALL SELECT DATE '2026-03-05', 2 UNION ALL SELECT DATE '2026-03-04', 2"}
-- {chart: line, sql: "SELECT TIMESTAMP '2026-03-14T01:02:03Z' AS t, 1 AS n UNION ALL SELECT TIMESTAMP '2026-03-13T21:00:00Z', 2"}`)
+- {chart: line, sql: "SELECT TIMESTAMP '2026-03-14T01:02:03Z' AS t, 1 AS n UNION ALL SELECT TIMESTAMP '2026-03-13T21:00:00Z', 2"}
+- {chart: area, sql: "SELECT 2025 AS yr, 1 AS n UNION ALL SELECT 2026, 2"}`)
 
 	s.open(t, "/dashboards/exact")
 	s.Wait(t, says(".bar p.hidden", "^Mar 5, 2026: n 2"))
 	s.Wait(t, says(".line p.hidden", "^Mar 14, 2026, 01:02:03 UTC: n 1"))
 	s.Wait(t, says("tbody", `^0.014101152026-03-14T01:02:03(\.0+)?Z`)+" && "+rendered("td", oddOwner))
+	s.Wait(t, says(".area p.hidden", "^2026: n 2"))
 	s.awaitTexts(t, ".figure", "0.014")
 	s.inspect(t, "exact-tiles")
+
+	// Today began before the range did.
+	declare(t, http.MethodPut, s.base, "today", `{range: 1m, tiles: [{chart: line, sql: "SELECT current_date AS d, 7 AS n"}]}`)
+	s.open(t, "/dashboards/today")
+	s.Wait(t, says(".line p.hidden", ": n 7"))
+	s.inspect(t, "one-date")
 }
 
 func explainAnAggregate(t *testing.T, s session) {
@@ -125,7 +133,7 @@ func downloadFiles(t *testing.T, s session) {
 	s.awaitTexts(t, "table.rows td", "+49 170")
 	s.Eval(t, `URL.createObjectURL = (file) => { window.saved = file; return "#"; }; HTMLAnchorElement.prototype.click = () => {}`, nil)
 
-	for kind, want := range map[string]string{"For spreadsheets": "phone\n'+49 170\n", "Exact": "phone\n+49 170\n"} {
+	for kind, want := range map[string]string{"For spreadsheets": "\ufeffphone\n'+49 170\n", "Exact": "phone\n+49 170\n"} {
 		click(t, s.Page, "Download CSV…")
 		s.Wait(t, says("dialog", "formula"))
 		shots(t, s.Page, "download")
@@ -133,7 +141,8 @@ func downloadFiles(t *testing.T, s session) {
 		s.Wait(t, "window.saved")
 
 		var got string
-		s.Eval(t, `window.saved.text().finally(() => { window.saved = null; })`, &got)
+		s.Eval(t, `window.saved.bytes().then((file) => new TextDecoder("utf-8", {ignoreBOM: true}).decode(file))
+			.finally(() => { window.saved = null; })`, &got)
 		expect.Equal(t, got, want)
 	}
 
@@ -141,6 +150,7 @@ func downloadFiles(t *testing.T, s session) {
 	fill(t, s.Page, "textarea", "SELECT repeat('x', 100) AS t, CAST(CASE WHEN n < 90000 THEN '1' ELSE 'late' END AS int) AS i "+
 		"FROM generate_series(1, 100000) g(n)")
 	click(t, s.Page, "Download CSV…")
+	s.awaitTexts(t, "table.rows th", "t", "i") // The page shows what it saves.
 	click(t, s.Page, "Exact")
 	s.Wait(t, says("#fault", "No file was saved: .*late")+" && !window.saved")
 }
