@@ -35,7 +35,7 @@ async function groupsOf(/** @type {string[]} */ connectors, /** @type {string} *
 async function load() {
   try {
     const groups = await groupsOf((await ask("/sluice/v1/connectors")).filter((c) => c.dead_letters > 0 || c.name === only).map((c) => c.name), "open");
-    show(place, groups.length === 0 ? empty("No open dead letters", "Every record is applied, or was dismissed.") : panels(groups));
+    show(place, groups.length === 0 ? empty("No open dead letters", "Every record of the present connectors is applied, or was dismissed.") : panels(groups));
     filter();
     await loadClosed();
   } catch (e) {

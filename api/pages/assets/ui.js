@@ -47,7 +47,9 @@ export class Refused extends Error {
 const kept = "sluice.access"; // the Authorization header, for as long as the tab is open
 
 export function signedIn() { return sessionStorage.getItem(kept) !== null; }
-export function signOut() { sessionStorage.removeItem(kept); location.reload(); }
+
+// signOut also drops the parameters of the address, since a query or a filter may contain values that the next user must not see.
+export function signOut() { sessionStorage.removeItem(kept); location.replace(location.pathname); }
 
 // ask sends a request and returns the JSON of its answer, or null. A body that is not a string is sent as JSON. If the node requires a sign-in,
 // ask opens the dialog for it. Other refusals are thrown. parse replaces JSON.parse.

@@ -57,4 +57,9 @@ func TestSignIn(t *testing.T) {
 	for _, v := range p.Axe(t) {
 		t.Error(v)
 	}
+
+	p.Go(t, "http://"+rest+"/sql?sql=SELECT+1")
+	p.Wait(t, `location.pathname === "/sql" && `+says("#tools", "Sign out"))
+	p.Eval(t, `[...document.querySelectorAll("#tools button")].find((b) => /Sign out/.test(b.textContent)).click()`, nil)
+	p.Wait(t, `location.search === "" && document.querySelector("dialog[open] [name=secret]")`)
 }

@@ -103,7 +103,8 @@ tiles:
 	s.inspect(t, "exact-tiles")
 
 	// Today began before the range did.
-	declare(t, http.MethodPut, s.base, "today", `{range: 1m, tiles: [{chart: line, sql: "SELECT current_date AS d, 7 AS n"}]}`)
+	declare(t, http.MethodPut, s.base, "today",
+		`{title: Today, range: 1m, tiles: [{chart: line, sql: "SELECT current_date AS d, 7 AS n"}]}`)
 	s.open(t, "/dashboards/today")
 	s.Wait(t, says(".line p.hidden", ": n 7"))
 	s.inspect(t, "one-date")
