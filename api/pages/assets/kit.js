@@ -1,5 +1,5 @@
 // What the pages of the console share: the board that keeps them up to date, the caller's rights, and equivalent commands.
-import {ask, badge, follow, h, linked, notice, number, Refused, show, textOf, toast} from "./ui.js";
+import {ask, badge, follow, h, linked, notice, number, Refused, show, textOf, timeOfDay, toast} from "./ui.js";
 import {cell, membersOf, parse} from "./value.js";
 
 export const main = document.getElementById("main");
@@ -67,7 +67,7 @@ export function board({of, connector}, changed, doubt) {
     state(connected, why) {
       live.className = "badge " + (connected ? "ok" : "wait");
       live.textContent = connected ? "Live" : "Reconnecting";
-      warn(connected ? "" : why + (last ? ` This page shows the state of ${last.toLocaleTimeString()}. It reconnects automatically.` : ""));
+      warn(connected ? "" : why + (last ? ` This page shows the state of ${timeOfDay(last)}. It reconnects automatically.` : ""));
       clearTimeout(leaderless);
       leaderless = null;
     },
@@ -127,10 +127,11 @@ export const how = (...lines) => h("details", {class: "how"}, h("summary", {}, "
 const secretKey = new RegExp("password|secret|token|jaas|credential|passphrase|user.info|mask.salt|key.pem|azure.sas|connection-string|" +
   "(private|keystore|api|account).key|catalog.header|header.authorization", "i");
 
-// concealed returns the value of a property with dots in place of its secrets. A reference to a secret is not secret.
+// concealed returns the value of a property with a placeholder for its secrets, which the node refuses if a copied command sends it.
+// A reference to a secret is not secret.
 export function concealed(/** @type {string} */ key, /** @type {string} */ value) {
   if (/^\$\{[^}]*}$/.test(value)) return value;
-  return secretKey.test(key) ? "••••••" : value.replace(/(:\/\/[^\s/:@]*:)(?!\$\{)[^\s/]+@/g, "$1••••••@");
+  return secretKey.test(key) ? "[hidden]" : value.replace(/(:\/\/[^\s/:@]*:)(?!\$\{)[^\s/]+@/g, "$1[hidden]@");
 }
 
 // isLiteral reports whether an entry of columns.approved can name a column without approving others too.
@@ -248,7 +249,7 @@ export async function csv(sql, dialect, /** @type {boolean} */ forSpreadsheets) 
   const got = await answer("/sluice/v1/sql", {accept: "text/csv; spreadsheet=" + forSpreadsheets, body: {sql, dialect}});
   const file = await got.blob().catch(brokenOff), [, why] = (await file.slice(-longestReason).text()).split(marker);
   if (why !== undefined) throw new Refused(500, why);
-  return file;
+  return forSpreadsheets ? new Blob(["\ufeff", file], {type: file.type}) : file; // Without this mark, Excel does not read UTF-8.
 }
 
 const longestReason = 8192; // in bytes, with its marker

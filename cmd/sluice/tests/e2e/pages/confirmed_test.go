@@ -37,17 +37,22 @@ func TestConsoleDoesWhatItConfirmed(t *testing.T) {
 	t.Run("tiles", func(t *testing.T) { keepTilesAsSeen(t, s) })
 	t.Run("dead letters", func(t *testing.T) { dismissCountedLetters(t, s, br) })
 	t.Run("paused and drained", func(t *testing.T) { pauseAndDrain(t, s) })
+	t.Run("default review", func(t *testing.T) { decideOnNewColumns(t, s, br) })
+	t.Run("automatic rebuild", func(t *testing.T) { saveAFilter(t, s) })
 }
 
 // patch changes properties of a connector, as another user would.
 func (s session) patch(t *testing.T, name, key, value string) {
 	t.Helper()
+	expect.Equal(t, s.tryPatch(t, name, key, value), "")
+}
 
-	var refusal string
+func (s session) tryPatch(t *testing.T, name, key, value string) (refusal string) {
+	t.Helper()
 	s.Eval(t, fmt.Sprintf(`fetch("/connectors/%s/config", {
 		method: "PATCH", headers: {"Content-Type": "application/json"}, body: JSON.stringify({%q: %q}),
 	}).then((answer) => answer.ok ? "" : answer.text())`, name, key, value), &refusal)
-	expect.Equal(t, refusal, "")
+	return refusal
 }
 
 // property returns what the node has stored for a key of a connector.
@@ -73,7 +78,7 @@ func createFromText(t *testing.T, s session) {
 	fill(t, s.Page, "#key-topics", "users")
 	s.awaitTexts(t, formStatus, "The name is not allowed")
 	click(t, s.Page, "Create")
-	s.Wait(t, says(".toast", "choose another name"))
+	s.Wait(t, says(".toast", "choose another name")+" && "+says("#name-error", "choose another name"))
 
 	s.open(t, "/console/create")
 	fill(t, s.Page, "#name", "users")
@@ -111,6 +116,10 @@ func saveFromText(t *testing.T, s session) {
 	fill(t, s.Page, formText, `{"topics": "users" "silver.columns.exclude": "note"}`)
 	click(t, s.Page, "Review and save…")
 	s.Wait(t, says(".toast", "correct the text first: line 1")+` && !document.querySelector("dialog")`)
+
+	fill(t, s.Page, formText, "topics=users\nsilver.columns.mask=mail\nsilver.columns.mask=note")
+	click(t, s.Page, "Review and save…")
+	s.Wait(t, says(".toast", "line 3.*silver.columns.mask is set twice")+` && !document.querySelector("dialog")`)
 	discard(t, s)
 }
 
@@ -138,6 +147,11 @@ func changeTheSalt(t *testing.T, s session) {
 	expect.Contains(t, text, "silver/users")
 	expect.Equal(t, strings.Contains(text, "[object"), false, text)
 	expect.Equal(t, strings.Contains(text, "cinnamon"), false, text)
+
+	// The command of the dialog must not store its placeholder as the salt.
+	_, placeholder, _ := strings.Cut(text, "--patch 'silver.columns.mask.salt=")
+	placeholder, _, _ = strings.Cut(placeholder, "'")
+	expect.Contains(t, s.tryPatch(t, "users", "silver.columns.mask.salt", placeholder), "placeholder of a hidden secret")
 }
 
 func saveAfterSomebodyElse(t *testing.T, s session) {
@@ -195,6 +209,55 @@ func dismissCountedLetters(t *testing.T, s session, br *broker.Broker) {
 	click(t, s.Page, "Dismiss…")
 	s.confirm(t, "Dismiss 38 ")
 	s.Wait(t, says("main", "No open dead letters"))
+}
+
+// decideOnNewColumns has a sink that reviews its new columns only because it hides one.
+func decideOnNewColumns(t *testing.T, s session, br *broker.Broker) {
+	write := func(lsn int, row string) {
+		br.Put(broker.Rec("staff", 0, cdctest.ID(lsn), cdctest.Event{After: row, LSN: lsn}.String()))
+	}
+
+	br.Topic("staff", 1)
+	write(1, `{"id":1,"pin":"a"}`)
+	s.put(t, "staff", map[string]string{"topics": "staff", "silver.columns.exclude": "pin"})
+	s.awaitRows(t, "silver/staff", 1)
+	write(2, `{"id":2,"pin":"b","phone":"c","wage":3}`)
+	s.awaitRows(t, "silver/staff", 2)
+
+	s.open(t, "/console/connectors/staff")
+	click(t, s.Page, "Review the columns")
+	press(t, s.Page, `[aria-label="Approve phone of staff"]`)
+	s.confirm(t, "Approve phone")
+	s.Wait(t, `!document.querySelector("[aria-label^='Approve phone']")`)
+
+	// The dialog can try again after the network has failed.
+	s.Eval(t, `window.realFetch = fetch; window.fetch = () => Promise.reject(new TypeError("Failed to fetch"))`, nil)
+	press(t, s.Page, `[aria-label="Exclude wage of staff"]`)
+	s.Wait(t, says("dialog .notice.bad", "does not answer"))
+	s.Eval(t, `window.fetch = window.realFetch`, nil)
+	click(t, s.Page, "Try again")
+	click(t, s.Page, "Exclude")
+	s.Wait(t, `!document.querySelector("dialog, [aria-label^=Approve]")`)
+}
+
+func saveAFilter(t *testing.T, s session) {
+	s.put(t, "plain", map[string]string{"topics": "staff", "bronze.path": "bronze/plain", "silver.path": "silver/plain"})
+	s.awaitRows(t, "silver/plain", 2)
+
+	s.open(t, "/console/connectors/plain#configuration")
+	fill(t, s.Page, "[type=search]", "silver.filter")
+	fill(t, s.Page, `#key-silver\.filter`, "after.id > 1")
+	click(t, s.Page, "Review and save…")
+	s.Wait(t, says("dialog", "will be rebuilt"))
+	click(t, s.Page, "Save")
+	s.Wait(t, says("main", "Saved. These tables will be rebuilt")+" && !"+button("Rebuild tables…"))
+	s.awaitRows(t, "silver/plain", 1)
+
+	s.open(t, "/tables/silver/plain")
+	click(t, s.Page, "Look up a key…")
+	fill(t, s.Page, "dialog input", "1")
+	click(t, s.Page, "Look up")
+	s.Wait(t, says(".timeline", "filtered out by silver.filter"))
 }
 
 func beginAReview(t *testing.T, s session) {
