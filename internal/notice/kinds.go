@@ -201,7 +201,7 @@ var kinds = []Kind{
 	{"query-fails", "The query fails", Rows, ByConfiguration,
 		"The query of a gold table fails on its tables, or one of them is being recreated.",
 		"The query succeeds."},
-	{"rebuild-abandoned", "A rebuild or an undo has failed", Rows, ByDecision,
+	{"rebuild-abandoned", "A rebuild or an undo was not done", Rows, ByDecision,
 		"A rebuild was given up, or was not started automatically, because it could lose or reveal something.",
 		"The rebuild is cancelled, or another one starts."},
 	{"rebuild-needed", "A rebuild is needed", Rows, ByRebuild,
