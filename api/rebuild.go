@@ -130,7 +130,6 @@ func (s *Server) rebuildRequest(r request, parameters ...string) (apitypes.Rebui
 		Lake:      q.Get("lake"),
 		TableID:   q.Get("table_id"),
 		Connector: q.Get("connector"),
-		Reveal:    q.Get("reveal") == "true",
 		Config:    configurer{s, consentOf(r)},
 	}
 	return req, s.current(r.Context())
@@ -152,12 +151,19 @@ func (c configurer) Validate(ctx context.Context, connector string, patch apityp
 }
 
 // CheckConsent implements apitypes.Configurer.
-func (c configurer) CheckConsent(ctx context.Context, connector string, patch apitypes.ConfigPatch) error {
+func (c configurer) CheckConsent(ctx context.Context, connector string, patch apitypes.ConfigPatch, inRows []string) error {
 	old, err := c.s.Cluster.Connector(connector)
 	if err != nil {
 		return err
 	}
-	return c.s.refuseToReveal(ctx, c.consent, apitypes.Patched(old.Config, patch))
+
+	return c.s.refuseUnconfirmed(ctx, c.consent, func() []string {
+		found := c.s.Reveals(ctx, apitypes.Patched(old.Config, patch), nil)
+		if len(inRows) > 0 {
+			found = append(found, "the stored rows hide "+strings.Join(inRows, ", ")+", but the restored ones will not")
+		}
+		return found
+	})
 }
 
 // Store implements apitypes.Configurer.
@@ -174,7 +180,9 @@ type readOnly struct{}
 func (readOnly) Validate(context.Context, string, apitypes.ConfigPatch) error { return nil }
 
 // CheckConsent implements apitypes.Configurer.
-func (readOnly) CheckConsent(context.Context, string, apitypes.ConfigPatch) error { return nil }
+func (readOnly) CheckConsent(context.Context, string, apitypes.ConfigPatch, []string) error {
+	return nil
+}
 
 // Store implements apitypes.Configurer.
 func (readOnly) Store(ctx context.Context, connector string, _ apitypes.ConfigPatch) error {

@@ -43,7 +43,8 @@ type Configurer interface {
 	// Validate returns the error with which a patch would be refused.
 	Validate(ctx context.Context, connector string, patch ConfigPatch) error
 	// CheckConsent returns an error if a patch would reveal hidden data, and the caller has yet to confirm that. Validate does too.
-	CheckConsent(ctx context.Context, connector string, patch ConfigPatch) error
+	// inRows has the columns that are revealed regardless of the patch, because earlier rows return.
+	CheckConsent(ctx context.Context, connector string, patch ConfigPatch, inRows []string) error
 	// Store applies a patch that Validate has accepted.
 	Store(ctx context.Context, connector string, patch ConfigPatch) error
 }
@@ -66,8 +67,6 @@ type RebuildRequest struct {
 	Undo bool `json:"undo,omitempty"`
 	// Rebuild, if set, must name the rebuild that the undo takes back. The refusal of a second undo has that name.
 	Rebuild string `json:"rebuild,omitempty"`
-	// Reveal allows a cancellation to revert properties that hide columns.
-	Reveal bool `json:"-"`
 	// Preview is a dry run for a caller that builds a copy of the table itself. It omits the checks that protect the present table.
 	Preview bool `json:"-"`
 
@@ -117,6 +116,3 @@ type RebuildTable struct {
 	// Restored is the number of rows that an undo brings back, before it fetches the newer records.
 	Restored int64 `json:"restored,omitempty"`
 }
-
-// RevealAdvice ends the refusal of a cancellation that needs Request.Reveal.
-const RevealAdvice = "add --yes to confirm (reveal=true in the REST API)"

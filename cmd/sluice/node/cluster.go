@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/worker/controlplane"
+	"sluice.io/sluice/worker/privacy/reveal"
 )
 
 // clusterPort is the coordinator as REST uses it. Changes that can take the writer away from a topic pass through

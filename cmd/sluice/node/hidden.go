@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/coordinator"
@@ -20,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/privacy/hiding"
+	"sluice.io/sluice/worker/privacy/reveal"
 )
 
 // This file has the node's part in hiding data. Bronze stores the values that silver masks, so the setting catalog.bronze=false keeps

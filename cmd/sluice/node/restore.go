@@ -10,12 +10,12 @@ import (
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/cmd/sluice/node/clusterstate"
 	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
-	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/debeziumprops"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/privacy/reveal"
 )
 
 // restoreFromLake implements `sluice cluster restore --from-lake`. It only adds what the cluster does not have, so it can be repeated.

@@ -1,7 +1,6 @@
 package rebuild
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,7 +43,7 @@ func (s *Sink) Cancel(ctx context.Context, n class.Node, table *delta.Snapshot, 
 	case rebuildlog.Of(table).Undo() != nil && !stored.Rebuilds():
 		return sc.cancelUndo(ctx, n, named)
 	case rebuild != nil:
-		return sc.cancelTopics(ctx, n, named, r)
+		return sc.cancelTopics(ctx, n, named, r.Config)
 	}
 	return sc.cancelTable(ctx, n, named, r.Config)
 }
@@ -75,7 +74,7 @@ func stop(ctx context.Context, lake objstore.Bucket, path string) (before lifecy
 func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to apitypes.Configurer) (apitypes.RebuildAnswer, error) {
 	s, path := named.connector, named.path
 	changes, _ := readFormerSettings(ctx, named.table, s.Agreed) // The rebuild must stop even so. revertSettings reports the error.
-	if err := s.checkConsent(ctx, changes, to); err != nil {
+	if err := s.checkConsent(ctx, to, changes.Revert(), nil); err != nil {
 		return apitypes.RebuildAnswer{}, err
 	}
 
@@ -116,13 +115,14 @@ func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to 
 	return answer, err
 }
 
-// checkConsent returns an error if reverting a rebuild's changes needs a confirmation. It comes first, so that a user who declines still
-// has the rebuild.
-func (s *Sink) checkConsent(ctx context.Context, changes rebuildlog.Changes, to apitypes.Configurer) error {
-	if len(changes) == 0 || s.isFromFile() {
+// checkConsent returns an error if a patch, or the columns that restored rows show, need a confirmation. It precedes every other step,
+// so that nothing has changed for a user who declines.
+func (s *Sink) checkConsent(ctx context.Context, to apitypes.Configurer, patch apitypes.ConfigPatch, inRows []string) error {
+	awaitsFile := s.isFromFile() && len(patch) > 0 // The file has its own confirmation.
+	if awaitsFile || len(patch)+len(inRows) == 0 {
 		return nil
 	}
-	return to.CheckConsent(ctx, s.Name, changes.Revert())
+	return to.CheckConsent(ctx, s.Name, patch, inRows)
 }
 
 // tooLate returns the answer to the cancellation of a rebuild that has just finished.
@@ -167,18 +167,17 @@ func describeReverted(patch apitypes.ConfigPatch) string {
 }
 
 // cancelTopics stops all tables of the unfinished rebuild, and returns their topics to the restore point before it.
-func (sc *scope) cancelTopics(ctx context.Context, n class.Node, named *plan, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
+func (sc *scope) cancelTopics(ctx context.Context, n class.Node, named *plan, to apitypes.Configurer) (apitypes.RebuildAnswer, error) {
 	s, waiting := named.connector, slices.Sorted(maps.Keys(sc.unfinished().Waiting))
-	if err := s.checkConsent(ctx, s.inForce(sc.unfinished().Changes), r.Config); err != nil {
+	u, err := sc.planCancel(ctx, n, named)
+	if err == nil {
+		err = s.checkConsent(ctx, to, u.patch, u.hiddenInRows())
+	}
+	if err != nil && !IsRefusal(err) { // After a refusal, the tables only stop, and keep their properties.
 		return apitypes.RebuildAnswer{}, err
 	}
-	if !r.Reveal && slices.ContainsFunc(sc.topics, (*restorepoint.Status).MayBeOnlyCopy) {
-		if err := sc.refuseToReveal(ctx, n, named); err != nil {
-			return apitypes.RebuildAnswer{}, err
-		}
-	}
 
-	err := forEach(waiting, func(path string) error {
+	err = forEach(waiting, func(path string) error {
 		_, _, err := stop(ctx, named.lake(), path)
 		return err
 	})
@@ -189,7 +188,7 @@ func (sc *scope) cancelTopics(ctx context.Context, n class.Node, named *plan, r 
 	answer := tooLate(named.path)
 	if err == nil && sc.unfinished() != nil {
 		s.clearNotices(n, append(waiting, named.path)...)
-		answer, err = sc.takeBack(ctx, n, named, r.Config)
+		answer, err = sc.takeBack(ctx, n, named, to)
 		if err != nil {
 			err = named.reportUnreverted(n, err)
 		}
@@ -200,24 +199,6 @@ func (sc *scope) cancelTopics(ctx context.Context, n class.Node, named *plan, r 
 		deferring = sc.names()
 	}
 	return answer, errors.Join(err, restartTasks(ctx, n, s.Name, waiting, deferring))
-}
-
-// refuseToReveal returns an error if the cancellation would reveal columns.
-func (sc *scope) refuseToReveal(ctx context.Context, n class.Node, named *plan) error {
-	u, err := sc.planCancel(ctx, n, named)
-	if IsRefusal(err) { // The properties will stay.
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-
-	awaitsFile := named.connector.isFromFile() && len(u.patch) > 0
-	if reveals := u.reveals(); len(reveals) > 0 && !awaitsFile {
-		return class.Invalidf("cancelling the rebuild of %s reverts %s, which reveals %s; %s", named.path,
-			cmp.Or(strings.Join(slices.Sorted(maps.Keys(u.patch)), ", "), "its rows"), strings.Join(reveals, ", "), apitypes.RevealAdvice)
-	}
-	return nil
 }
 
 // planCancel returns the plan that takes back the unfinished rebuild. If the tables cannot return to the restore point, it reverts only the

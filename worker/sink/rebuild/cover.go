@@ -231,7 +231,7 @@ func (j *job) checkSetBack(ctx context.Context, n class.Node) error {
 		return nil
 	}
 
-	_, err := named.connector.planUndo(ctx, n, named.table)
+	u, err := named.connector.planUndo(ctx, n, named.table)
 	if IsRefusal(err) {
 		return nil
 	}
@@ -239,7 +239,7 @@ func (j *job) checkSetBack(ctx context.Context, n class.Node) error {
 		return fmt.Errorf("check whether the last rebuild of %s can be undone: %w", named.path, err)
 	}
 	return class.Invalidf("%s was rebuilt with another %s, which has been set back since. A rebuild would make the changes to its rows "+
-		"final. To restore them, run `%s`", named.path, keys[0], undoCommand(named.path))
+		"final. To restore them, run `%s`.%s", named.path, keys[0], u.command(), u.describeRevealed())
 }
 
 // isPartitioning reports whether a property only chooses partitions, which another rebuild can change again without a loss.

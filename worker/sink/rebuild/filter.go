@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/privacy/reveal"
 	"sluice.io/sluice/worker/silver/checks/advice"
 	"sluice.io/sluice/worker/silver/table/progress"
 	"sluice.io/sluice/worker/sink/rebuild/storedrows"
@@ -54,9 +55,8 @@ func (p *plan) filterAdvice(ctx context.Context, n class.Node, unmet []smt.Missi
 	}
 
 	name := p.connector.Name
-	if p.undoRevertsFilter(ctx, n) {
-		text = "To take back the last change with its filter, run `" +
-			notice.Rebuild(p.table.Table().Bucket().URL(), p.path, name) + " --undo`. "
+	if u := p.undoOfFilter(ctx, n); u != nil {
+		text = "To take back the last change with its filter, run `" + u.command() + "`." + u.describeRevealed() + " "
 	}
 	if !advice.IsOnlyCopy(p.table) {
 		return text
@@ -64,6 +64,7 @@ func (p *plan) filterAdvice(ctx context.Context, n class.Node, unmet []smt.Missi
 
 	fetch := advice.Refetch(name, p.table)
 	if words := patchWords(filtersIn(p.patch)); len(words) > 0 {
+		words = reveal.Confirmed(p.connector.Agreed.Config, words...)
 		fetch = notice.Command(append([]string{"sluice", "connector", "put", name, "--patch"}, words...)...) + " && " + fetch
 	}
 	return text + "To fetch the dropped events from Kafka into this table, run `" + fetch + "`. "
@@ -80,12 +81,15 @@ func (p *plan) checkEmptyResult(source *storedrows.Source) error {
 	return nil
 }
 
-// undoRevertsFilter reports whether an undo of the table is possible, and takes back a filter.
-func (p *plan) undoRevertsFilter(ctx context.Context, n class.Node) bool {
+// undoOfFilter returns the plan of the table's undo if that is possible and takes back a filter, or else nil.
+func (p *plan) undoOfFilter(ctx context.Context, n class.Node) *undoPlan {
 	if !p.isRequested { // The advice for the named table covers its siblings.
-		return false
+		return nil
 	}
 
 	u, err := p.connector.planUndo(ctx, n, p.table)
-	return err == nil && len(filtersIn(u.patch)) > 0
+	if err == nil && len(filtersIn(u.patch)) > 0 {
+		return u
+	}
+	return nil
 }

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
+	"sluice.io/sluice/worker/privacy/reveal"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -237,7 +238,7 @@ func (s *Sink) refillAdvice(ctx context.Context, n class.Node, p *plan) string {
 
 	// The progress is in the tables (D1), so new ones begin with the oldest record.
 	suffix := "_" + time.Now().UTC().Format("20060102_150405")
-	words := []string{"sluice", "connector", "put", s.Name, "--patch"}
+	var words []string
 	for _, topic := range p.topics {
 		of := p.cfg.For(topic)
 		words = append(words, config.OverrideKey(topic, "silver.path")+"="+of.SilverPath+suffix)
@@ -260,6 +261,7 @@ func (s *Sink) refillAdvice(ctx context.Context, n class.Node, p *plan) string {
 	if layout.SharesTopics(own) {
 		effect = "All tables of the topic then keep their rows, get no more, and have a new table each"
 	}
+	words = append([]string{"sluice", "connector", "put", s.Name, "--patch"}, reveal.Confirmed(s.Agreed.Config, words...)...)
 	return text + " To fill a new table from Kafka, run the following. " + effect + ":\n" + notice.Command(words...)
 }
 

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/hiding"
+	"sluice.io/sluice/worker/privacy/reveal"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -87,33 +88,52 @@ func (p *plan) emptiedInBronze() []string {
 
 // reveals returns the sorted columns and members that the reverted properties show, and that the present ones or stored rows hide.
 func (u *undoPlan) reveals() []string {
-	columns := u.named.unhidden(nil)
+	var known []string
 	for _, p := range u.all {
-		columns = append(columns, p.unhidden(nil)...)
+		known = append(known, sourceColumns(p.table)...)
 	}
 	for _, t := range u.tables {
-		columns = slices.Concat(columns, t.unhidden(t.old), t.hiddenInRows())
+		known = append(known, sourceColumns(t.old)...)
 	}
 
-	slices.Sort(columns)
-	return slices.Compact(columns)
+	return sortedSet(slices.Concat(u.compare(sortedSet(known)...).Columns, u.hiddenInRows()))
 }
 
-// unhidden returns the columns that only the configuration without the plan's patch hides. old is an earlier version, or nil.
-func (p *plan) unhidden(old *delta.Snapshot) (columns []string) {
-	lists := hiding.ListsOf(p.presentConfig())
-	candidates := slices.Concat(lists.Masked, lists.Excluded, sourceColumns(p.table), sourceColumns(old))
-
-	for _, topic := range p.topics {
-		present, next := hiding.PolicyOf(p.connector.Sink, topic), hiding.PolicyOf(p.cfg, topic)
-		for _, column := range candidates {
-			if !present.Shows(column) && next.Shows(column) {
-				columns = append(columns, column)
-			}
-		}
+// describeRevealed returns a sentence about what the former properties and rows reveal, with a leading space, or "".
+func (u *undoPlan) describeRevealed() string {
+	if columns := u.reveals(); len(columns) > 0 {
+		return " That reveals " + strings.Join(columns, ", ") + "."
 	}
-	return append(columns, lacking(p.presentConfig().TransformConfig(), p.nextConfig().TransformConfig(), nil)...)
+	if phrases := u.compare().Phrases; len(phrases) > 0 {
+		return " That may reveal hidden data, because it " + strings.Join(phrases, ", and ") + "."
+	}
+	return ""
 }
+
+// command returns the command for this undo, with the confirmation that it needs. The advice must say what that reveals.
+func (u *undoPlan) command() string {
+	command := notice.Rebuild(u.named.lake().URL(), u.named.path, u.named.connector.Name) + " --undo"
+	if u.describeRevealed() != "" {
+		command += " --reveal"
+	}
+	return command
+}
+
+// compare returns what a put of the plan's patch may reveal.
+func (u *undoPlan) compare(known ...string) reveal.Findings {
+	present := u.named.connector.Agreed.Config
+	return reveal.Compare(present, apitypes.Patched(present, u.patch), known...)
+}
+
+// hiddenInRows returns the sorted columns that the rows of any table hide, and that its restored rows show.
+func (u *undoPlan) hiddenInRows() (columns []string) {
+	for _, t := range u.tables {
+		columns = append(columns, t.hiddenInRows()...)
+	}
+	return sortedSet(columns)
+}
+
+func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
 // hiddenInRows returns the columns that the rows since the old version hide. The configuration may no longer show that.
 func (t *restoration) hiddenInRows() (columns []string) {
@@ -185,8 +205,9 @@ func (u *undoPlan) fileAdvice() string {
 	s := u.named.connector
 	text := fmt.Sprintf("Connector %s is defined by the file %s in connectors.dir, so set its former properties there (an empty value "+
 		"stands for none): %s.", s.Name, s.Agreed.Origin.File, notice.Command(patchWords(u.patch)...))
-	if reveals := u.reveals(); len(reveals) > 0 {
-		text += " That reveals " + strings.Join(reveals, ", ") + ", so the file will need a confirmation."
+	text += u.describeRevealed()
+	if len(u.compare().Phrases) > 0 {
+		text += " The file will need a confirmation."
 	}
-	return text + " When the file is applied, run `" + undoCommand(u.named.path) + "`"
+	return text + " When the file is applied, run `" + u.command() + "`"
 }

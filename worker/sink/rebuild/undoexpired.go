@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/layout"
-	"sluice.io/sluice/worker/privacy/hiding"
 )
 
 // An undo needs the old files. If they are gone and bronze has every record, a rebuild with the earlier properties gives the same rows.
@@ -43,14 +42,7 @@ func (u *undoPlan) offerRebuild(ctx context.Context, err error) error {
 		return refusef("%s The last rebuild has not set any. Set back those that you changed before it, and run `%s`", text, u.rebuilds(nil))
 	}
 
-	reveals := u.reveals()
-	included := hiding.ListsOf(u.named.presentConfig()).Included
-	if len(included) > 0 && !slices.Equal(included, hiding.ListsOf(u.named.nextConfig()).Included) {
-		reveals = append(reveals, "columns that "+config.IncludeKey+" omits")
-	}
-	if len(reveals) > 0 {
-		text += " That reveals " + strings.Join(reveals, ", ") + "."
-	}
+	text += u.describeRevealed()
 	if emptied := u.named.emptiedInBronze(); len(emptied) > 0 {
 		text += " The newer rows stay without " + strings.Join(emptied, ", ") + ", which bronze has not stored."
 	}
@@ -80,6 +72,11 @@ func (u *undoPlan) rebuildAdvice() string {
 	}
 
 	var settings []string
+	if len(u.compare().Phrases) > 0 {
+		patch += " --reveal"
+		settings = append(settings, "--reveal")
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(u.patch)) {
 		topic, key, isOverride := config.SplitOverride(name)
 		value := cmp.Or(u.patch[name], new(s.Agreed.Config[key])) // With the connector's value, a rebuild removes the override.

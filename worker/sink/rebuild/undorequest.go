@@ -95,7 +95,7 @@ func (s *Sink) Undo(ctx context.Context, n class.Node, table *delta.Snapshot, r 
 
 // checkIsMeant refuses a second undo that reveals columns, unless the request names its rebuild. The command may only have been repeated.
 func (u *undoPlan) checkIsMeant(requested string) error {
-	name, command := time.UnixMilli(u.rebuiltMs).UTC().Format(time.RFC3339Nano), undoCommand(u.named.path)
+	name := time.UnixMilli(u.rebuiltMs).UTC().Format(time.RFC3339Nano)
 	isAfterRebuild := func(t *restorepoint.Status) bool {
 		return t.Undo.HasBegun && t.Undo.Table != "" && t.Undo.RequestedMs > u.rebuiltMs
 	}
@@ -104,10 +104,10 @@ func (u *undoPlan) checkIsMeant(requested string) error {
 	switch reveals := u.reveals(); {
 	case requested != "" && requested != name:
 		return class.Invalidf("the last change of %s is not the rebuild of %s. `%s --dry-run` shows what an undo would take back", u.named.path,
-			requested, command)
+			requested, undoCommand(u.named.path))
 	case requested == "" && isSecond && len(reveals) > 0:
 		return class.Invalidf("the last change of %s was already undone. Another undo would take back the rebuild before it, which reveals %s. "+
-			"If you want that, run `%s --rebuild %s`", u.named.path, strings.Join(reveals, ", "), command, name)
+			"If you want that, run `%s --rebuild %s`", u.named.path, strings.Join(reveals, ", "), u.command(), name)
 	}
 	return nil
 }
@@ -294,6 +294,9 @@ func (u *undoPlan) blame(t *restoration, err error) error {
 // submit stores the undo. Nothing happens until all steps have succeeded, so a request that has failed can be repeated.
 func (u *undoPlan) submit(ctx context.Context, n class.Node, to apitypes.Configurer) error {
 	s := u.named.connector
+	if err := s.checkConsent(ctx, to, u.patch, u.hiddenInRows()); err != nil {
+		return err
+	}
 
 	var plans []*plan
 	for _, t := range u.tables {

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/cmd/sluice/node/connectorfile"
-	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/worker/privacy/reveal"
 )
 
 // plan is the difference between the files and the cluster.

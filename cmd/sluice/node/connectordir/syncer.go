@@ -16,9 +16,9 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/privacy/reveal"
 )
 
 const (

@@ -204,6 +204,8 @@ func (f *fixture) connectorsDir() string { return filepath.Join(f.dir, "connecto
 // process is the node from its start until it is killed.
 type process struct {
 	node *node.Node
+	// ports is the network on which it listens.
+	ports *kfake.VirtualNetwork
 	// withStandIns gives a context the simulated lake and network.
 	withStandIns func(context.Context) context.Context
 	isDead       atomic.Bool
@@ -224,7 +226,7 @@ func (f *fixture) nodeOptions() node.Options {
 		"data.dir":                filepath.Join(f.dir, "data"),
 		"memory.limit":            "4GiB",
 		"shutdown.timeout":        "2s",
-		"rest.listen":             "127.0.0.1:8083",
+		"rest.listen":             restAddress,
 		"peer.listen":             "127.0.0.1:8093",
 		"kafka.bootstrap.servers": f.broker.Servers(),
 	}
@@ -245,11 +247,11 @@ func (f *fixture) nodeOptions() node.Options {
 }
 
 func (f *fixture) startNode() {
-	p := &process{}
-	lake, network, version := f.lakeOf(p), new(kfake.VirtualNetwork), commandVersions[f.options["oldest-node"]]
+	p := &process{ports: new(kfake.VirtualNetwork)}
+	lake, version := f.lakeOf(p), commandVersions[f.options["oldest-node"]]
 	p.withStandIns = func(ctx context.Context) context.Context {
 		ctx = testhook.With(ctx, func(context.Context, string) (objstore.Bucket, error) { return lake, nil })
-		ctx = testhook.With[testhook.Listen](ctx, network.Listen)
+		ctx = testhook.With[testhook.Listen](ctx, p.ports.Listen)
 		ctx = testhook.With[testhook.Dial](ctx, f.broker.Network.DialContext)
 		return testhook.With(ctx, version)
 	}
@@ -282,6 +284,8 @@ func (f *fixture) restart(args []string) {
 	f.startNode()
 }
 
+const restAddress = "127.0.0.1:8083"
+
 // web serves http.DefaultTransport, which the command line uses. It opens no socket.
 var web transport
 
@@ -309,6 +313,13 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	p := f.process.Load()
 	if p.isDead.Load() {
 		return nil, errDead
+	}
+
+	if r.URL.Port() != "" { // Unlike the node's own requests, those at its port need confirmations.
+		r = r.Clone(r.Context())
+		r.URL.Host = restAddress
+		r.Host = restAddress
+		return (&http.Transport{DialContext: p.ports.DialContext, DisableKeepAlives: true}).RoundTrip(r)
 	}
 	return p.node.Client().Transport.RoundTrip(r.WithContext(p.withStandIns(r.Context())))
 }

@@ -62,9 +62,19 @@ func (f *fixture) forEachTopic(args []string) (spelled []string) {
 }
 
 func (f *fixture) runCommandLine(args []string) result {
+	if f.options["remote"] != "" {
+		return f.runRemotely(args)
+	}
+	return f.runAgainst(f.nodeURL, args)
+}
+
+// runRemotely runs the command line as a script on another machine does, which must confirm what it reveals.
+func (f *fixture) runRemotely(args []string) result { return f.runAgainst(f.nodeURL+":8083", args) }
+
+func (f *fixture) runAgainst(url string, args []string) result {
 	var output strings.Builder
 	streams := cli.Streams{In: strings.NewReader(""), Out: &output, Err: &output}
-	status := cli.Main(streams, []string{"SLUICE_URL=" + f.nodeURL, "HOME=" + f.dir}, args, "")
+	status := cli.Main(streams, []string{"SLUICE_URL=" + url, "HOME=" + f.dir}, args, "")
 	return result{output.String(), status}
 }
 
@@ -88,7 +98,7 @@ func (f *fixture) follow(args []string) (r result) {
 
 	advice := f.last.output[start:]
 	for command := range strings.SplitSeq(advice[:strings.IndexAny(advice, "`\n")], " && ") {
-		r = f.runCommandLine(splitWords(command)[1:])
+		r = f.runRemotely(splitWords(command)[1:])
 		if r.status != 0 {
 			break
 		}

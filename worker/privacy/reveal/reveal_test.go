@@ -108,7 +108,7 @@ func TestRevealed(t *testing.T) {
 		{"silver.columns.include=a", "silver.columns.include=a silver.partition.by=b",
 			"adds b to silver.partition.by, which silver.columns.include then admits"},
 	} {
-		if got := strings.Join(revealed(propertiesOf(c.old), propertiesOf(c.next)), "; "); got != c.want {
+		if got := strings.Join(Compare(propertiesOf(c.old), propertiesOf(c.next)).Phrases, "; "); got != c.want {
 			t.Errorf("from %s to %s: %q, want %q", c.old, c.next, got, c.want)
 		}
 	}
@@ -117,9 +117,41 @@ func TestRevealed(t *testing.T) {
 func TestRemovingAFilterRevealsRecords(t *testing.T) {
 	t.Parallel()
 	old := map[string]string{"transforms": "f", "transforms.f.type": "org.apache.kafka.connect.transforms.Filter"}
-	if removed, kept := revealed(old, nil), revealed(old, old); len(removed) != 1 || len(kept) != 0 {
+	if removed, kept := Compare(old, nil).Phrases, Compare(old, old).Phrases; len(removed) != 1 || len(kept) != 0 {
 		t.Errorf("removing the filter reveals %q, and keeping it reveals %q", removed, kept)
 	}
+}
+
+func TestTheColumnsThatAChangeReveals(t *testing.T) {
+	t.Parallel()
+
+	const mask, include = "silver.columns.mask=", "silver.columns.include="
+	const replace = "transforms=r transforms.r.type=ReplaceField$Value transforms.r."
+	for _, c := range []struct{ old, next, want string }{
+		{mask + "a,b.pin", mask + "A", "b.pin"},
+		{mask + "b.pin", mask + "b", ""},
+		{"topic.override.t." + mask + "a", "", "a"},
+		{"bronze.columns.exclude=a,b", mask + "a", "b"},
+		{mask + "a", include + "b", ""},
+		{include + "a", include + "a,b.city", "b"},
+		{include + "a", mask + "b", "c"},
+		{replace + "exclude=a,b", mask + "a", "b"},
+		{replace + "include=a", replace + "include=a,c", "c"},
+		{"silver.filter=after.a>1", "", ""},
+	} {
+		found := Compare(propertiesOf(c.old), propertiesOf(c.next), "a", "b", "c")
+		expect.Equal(t, strings.Join(found.Columns, ","), c.want, c.old, c.next)
+	}
+}
+
+func TestAdviceIsConfirmedOnlyIfItMustBe(t *testing.T) {
+	t.Parallel()
+
+	const renames = "topic.override.t.silver.columns.renames=a:b"
+	masks := propertiesOf("silver.columns.mask=c topic.override.t.silver.columns.mask=c")
+	expect.Prints(t, Confirmed(masks, renames), "["+renames+" --reveal]")
+	expect.Prints(t, Confirmed(propertiesOf("topics=t"), renames), "["+renames+"]")
+	expect.Prints(t, Confirmed(masks, "topic.override.t.silver.columns.mask="), "[topic.override.t.silver.columns.mask=]")
 }
 
 // misspelt is the Evidence of a sink that has never found one name.

@@ -1,6 +1,6 @@
-// Package reveal decides whether a change of connectors may let hidden values into the lake, whether it comes from files, from a request
-// or from a snapshot. Where it cannot tell, as for a changed filter or transform, it assumes that it may. Selecting further topics or
-// tables is an everyday change, and does not count.
+// Package reveal decides whether a change of connectors may let hidden values into the lake, whether it comes from files, a request, a
+// rebuild, an undo or a snapshot. Where it cannot tell, as for a changed filter or transform, it assumes that it may. Selecting further
+// topics or tables is an everyday change, and does not count.
 package reveal
 
 import (
@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // Plan is a change of some connectors.
@@ -56,8 +57,8 @@ func Find(ctx context.Context, p Plan, evidence Evidence) (all []string) {
 
 		for _, next := range p.Puts {
 			if old.Name == next.Name {
-				add(next, revealed(withoutTypos(ctx, evidence, old, next.Config), next.Config))
-			} else if found := revealed(old.Config, next.Config); len(found) > 0 && continuedBy(next) {
+				add(next, Compare(withoutTypos(ctx, evidence, old, next.Config), next.Config).Phrases)
+			} else if found := Compare(old.Config, next.Config).Phrases; len(found) > 0 && continuedBy(next) {
 				add(next, []string{strings.Join(found, ", and ") + " (compared with " + old.Name + ")"})
 			}
 		}
@@ -154,7 +155,7 @@ func setsAny(properties map[string]string, keys ...string) bool {
 }
 
 // hides reports whether a configuration has a mask or an exclusion.
-func hides(props map[string]string) bool { return len(revealed(props, nil)) > 0 }
+func hides(props map[string]string) bool { return len(Compare(props, nil).Phrases) > 0 }
 
 // ToRemember returns what the cluster must keep of a deleted connector's configuration: nothing unless it hides data, and no secret.
 func ToRemember(props map[string]string) map[string]string {
@@ -176,28 +177,59 @@ func sameInput(a, b map[string]string) bool {
 	return sharesTopic || same("topics.regex") || same("topic.prefix")
 }
 
-// revealed returns a phrase for everything that old hides and next does not.
-func revealed(old, next map[string]string) []string {
-	found := revealedBy(forTopic(old, ""), forTopic(next, ""))
+// Findings is what a change of one configuration may reveal.
+type Findings struct {
+	Phrases []string
+	// Columns has the hidden columns and members that become readable. It lacks those that only a model of transforms or filters would find.
+	Columns []string
+}
+
+func (f *Findings) add(phrase string) { f.Phrases = append(f.Phrases, phrase) }
+
+// Compare returns what old hides and next may not. It is the part of Find that needs no evidence. known has the columns that an include
+// list may omit.
+func Compare(old, next map[string]string, known ...string) Findings {
+	found := revealedBy(forTopic(old, ""), forTopic(next, ""), known)
 	for _, topic := range overriddenTopics(old, next) {
-		for _, what := range revealedBy(forTopic(old, topic), forTopic(next, topic)) {
-			if !slices.Contains(found, what) {
-				found = append(found, what+" for the topic "+topic)
-			}
+		ofTopic := revealedBy(forTopic(old, topic), forTopic(next, topic), known)
+		found.Columns = append(found.Columns, ofTopic.Columns...)
+		for _, phrase := range props.ListWithout(ofTopic.Phrases, found.Phrases) {
+			found.add(phrase + " for the topic " + topic)
 		}
 	}
 
-	if change := changeOfTransforms(stepsOf(old), stepsOf(next)); change != "" && hidesValues(old) {
-		found = append(found, change+mayUndo)
+	before, after := stepsOf(old), stepsOf(next)
+	if change := changeOfTransforms(before, after); change != "" && hidesValues(old) {
+		found.add(change + mayUndo)
+		stillHidden := append(hiddenBySteps(after, known), hiddenBy(next, config.MaskKey)...)
+		found.Columns = append(found.Columns, props.ListWithout(hiddenBySteps(before, known), stillHidden)...)
 	}
 	return found
+}
+
+// Confirmed returns the words key=value of some advice, followed by --reveal if a configuration needs that to accept them.
+func Confirmed(properties map[string]string, settings ...string) []string {
+	next := map[string]string{}
+	maps.Copy(next, properties)
+	for _, setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		next[key] = value
+		if value == "" {
+			delete(next, key)
+		}
+	}
+
+	if len(Compare(properties, next).Phrases) == 0 {
+		return settings
+	}
+	return append(slices.Clip(settings), "--reveal")
 }
 
 // mayUndo ends the phrases about changes whose effect is not known.
 const mayUndo = ", which may undo what it hides"
 
-// revealedBy is revealed for the properties of one topic, without the transforms.
-func revealedBy(old, next map[string]string) (found []string) {
+// revealedBy is Compare for the properties of one topic, without the transforms.
+func revealedBy(old, next map[string]string, known []string) (found Findings) {
 	for _, name := range slices.Sorted(maps.Keys(old)) {
 		before, after := props.ListEntries(old[name]), props.ListEntries(next[name])
 		if len(before) == 0 {
@@ -207,21 +239,21 @@ func revealedBy(old, next map[string]string) (found []string) {
 		switch config.HidingOf(name) {
 		case config.HidesListed:
 			if gone := props.ListWithout(before, hiddenBy(next, name)); len(gone) > 0 {
-				found = append(found, "removes "+strings.Join(gone, ", ")+" from "+name)
+				found.add("removes " + strings.Join(gone, ", ") + " from " + name)
 			}
 		case config.HidesOtherColumns:
 			if added := props.ListWithout(after, before); len(added) > 0 {
-				found = append(found, "adds "+strings.Join(added, ", ")+" to "+name)
+				found.add("adds " + strings.Join(added, ", ") + " to " + name)
 			}
 			fallthrough
 		case config.HidesOtherTables:
 			if len(after) == 0 {
-				found = append(found, "removes "+name)
+				found.add("removes " + name)
 			}
 		case config.HidesByRule:
 			was := strings.TrimSpace(old[name])
 			if was != strings.TrimSpace(next[name]) && was != string(approval.Allow) {
-				found = append(found, "changes or removes "+name)
+				found.add("changes or removes " + name)
 			}
 		case config.HidesNothing, config.ShowsListed: // an approval is the confirmation
 		}
@@ -229,7 +261,7 @@ func revealedBy(old, next map[string]string) (found []string) {
 
 	isChanged := func(key string) bool { return !slices.Equal(props.ListEntries(old[key]), props.ListEntries(next[key])) }
 	if isChanged(smt.RenamesKey) && hidesValues(old) {
-		found = append(found, "changes "+smt.RenamesKey+mayUndo)
+		found.add("changes " + smt.RenamesKey + mayUndo)
 	}
 
 	// In another format, a record's row may be its whole envelope.
@@ -238,11 +270,11 @@ func revealedBy(old, next map[string]string) (found []string) {
 	}
 	hidesByName := setsAny(old, columnLists...) || slices.ContainsFunc(stepsOf(old), step.hidesFields)
 	if len(next) > 0 && formatOf(old) != formatOf(next) && hidesByName {
-		found = append(found, "changes "+formatKey+mayUndo)
+		found.add("changes " + formatKey + mayUndo)
 	}
 
 	if isChanged(computedKey) {
-		found = append(found, hiddenReadBy(next[computedKey], hiddenBy(old, config.MaskKey))...)
+		found.Phrases = append(found.Phrases, hiddenReadBy(next[computedKey], hiddenBy(old, config.MaskKey))...)
 	}
 
 	// An include list also admits the columns that these properties name.
@@ -250,22 +282,37 @@ func revealedBy(old, next map[string]string) (found []string) {
 		included := props.ListEntries(next[config.IncludeKey])
 		added := props.ListWithout(props.ListEntries(next[key]), slices.Concat(props.ListEntries(old[key]), included))
 		if len(added) > 0 && len(included) > 0 && old[config.IncludeKey] != "" {
-			found = append(found, "adds "+strings.Join(added, ", ")+" to "+key+", which "+config.IncludeKey+" then admits")
+			found.add("adds " + strings.Join(added, ", ") + " to " + key + ", which " + config.IncludeKey + " then admits")
 		}
 	}
 
 	endsGuesses := old[approval.ModeKey] == "" && strings.TrimSpace(next[approval.ModeKey]) == string(approval.Allow)
 	if endsGuesses && (HidesInSilver(old) || setsAny(old, config.BronzeExcludeKey, approval.ExtendedKey)) {
-		found = append(found, "shows unreviewed columns with "+approval.ModeKey+"=allow")
+		found.add("shows unreviewed columns with " + approval.ModeKey + "=allow")
 	}
 
 	// Without a salt, the hash of a key column that a transform hides can confirm a guess.
 	losesSalt := old[config.SaltKey] != "" && next[config.SaltKey] == ""
 	if losesSalt && slices.ContainsFunc(stepsOf(next), step.hidesFields) {
-		found = append(found, "removes "+config.SaltKey+", which protects the hashes of hidden keys")
+		found.add("removes " + config.SaltKey + ", which protects the hashes of hidden keys")
 	}
 
+	stillHidden := hiddenColumns(next, known)
+	found.Columns = slices.DeleteFunc(hiddenColumns(old, known), func(path string) bool { return spelling.Covers(stillHidden, path) })
 	return found
+}
+
+// hiddenColumns returns the entries of a topic's lists of hidden columns, and the known columns that its include list omits.
+func hiddenColumns(properties map[string]string, known []string) []string {
+	return append(hiddenBy(properties, config.MaskKey), omittedBy(props.ListEntries(properties[config.IncludeKey]), known)...)
+}
+
+// omittedBy returns the known columns of which an include list has no part. An empty list has all.
+func omittedBy(included, known []string) []string {
+	if len(included) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(known), func(column string) bool { return spelling.Touches(included, column) })
 }
 
 const formatKey, computedKey = "cdc.format", "silver.columns.computed"

@@ -2,6 +2,7 @@ package reveal
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
@@ -74,6 +75,14 @@ func optionsOf(properties map[string]string, prefix string) map[string]string {
 	options["type"] = class[strings.LastIndexByte(class, '.')+1:]
 	options["predicate"] = strings.TrimSpace(options["predicate"])
 	return options
+}
+
+// hiddenBySteps returns the fields that some transforms blank or remove, with the known ones that they do not keep.
+func hiddenBySteps(steps []step, known []string) (fields []string) {
+	for _, s := range steps {
+		fields = slices.Concat(fields, s.hidden, omittedBy(s.included, known))
+	}
+	return fields
 }
 
 // changeOfTransforms describes the first difference between two chains. It returns "" if next only hides more.
