@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
+	"sluice.io/sluice/worker/privacy/reveal"
 	"sluice.io/sluice/worker/sink/dryrun"
 )
 
@@ -137,7 +138,7 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 	}
 
 	put := notice.Command("sluice", "connector", "put", cfg.Name, "--patch") + " "
-	appendAll := put + notice.Command(dryrun.AppendSettings(cfg, topic)...)
+	appending := dryrun.AppendSettings(cfg, topic)
 	keepLatest := put + notice.Command(dryrun.Property(cfg, topic, "silver.keys")+"=COLUMNS")
 
 	// A few stray records among change events are no reason to change the table, so pasting this does not change it. The topic may
@@ -150,13 +151,13 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 
 		return apitypes.DeadLetterAdvice{
 			Text: apitypes.GeneralDeadLetterAdvice,
-			Repair: repair + "\n# If every record of the topic is an event, such as a click: " + appendAll +
+			Repair: repair + "\n# If every record of the topic is an event, such as a click: " + put + notice.Command(appending...) +
 				"\n# If every record is the latest state of a row: " + keepLatest,
 		}
 	}
 
-	byRecordKey := put + notice.Command(dryrun.Property(cfg, topic, "cdc.format")+"=debezium-flat")
-	lines := []string{appendAll}
+	byRecordKey := put + notice.Command(reveal.Confirmed(cfg.Raw, dryrun.Property(cfg, topic, "cdc.format")+"=debezium-flat")...)
+	lines := []string{put + notice.Command(reveal.Confirmed(cfg.Raw, appending...)...)}
 	if cfg.ErrorsTolerance != "none" { // A task that has stopped reads the record again after the change.
 		lines = append(lines, list+" --retry")
 	}
@@ -176,7 +177,7 @@ func (d *DeadLetters) adviseOnWindows(ctx context.Context, cfg *config.Sink, all
 	effect := "To keep the latest row of each window, use cdc.format=debezium-flat and key.converter=" + config.ByteArrayConverter + "."
 
 	put := notice.Command("sluice", "connector", "put", cfg.Name, "--patch")
-	lines := []string{put + " " + notice.Command(dryrun.WindowSettings(cfg, topic)...)}
+	lines := []string{put + " " + notice.Command(reveal.Confirmed(cfg.Raw, dryrun.WindowSettings(cfg, topic)...)...)}
 	if cfg.ErrorsTolerance != "none" {
 		lines = append(lines, notice.Command("sluice", "connector", "letters", cfg.Name, "--topic", topic, "--retry"))
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/privacy/renames"
+	"sluice.io/sluice/worker/privacy/reveal"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -314,10 +314,7 @@ func (r *session) exposure(t *table) *capture.Finding {
 				}
 
 				settings = append(settings, lostOverrides(sink, f.Topic, t.Topic)...)
-				if slices.ContainsFunc(settings, mayMoveValues.MatchString) { // They were confirmed for the former name.
-					settings = append(settings, "--reveal")
-				}
-				repairs = append(repairs, setCommand(sink.Name, settings...))
+				repairs = append(repairs, setCommand(sink.Name, reveal.Confirmed(sink.Raw, settings...)...))
 				break
 			}
 		}
@@ -339,9 +336,6 @@ func (r *session) exposure(t *table) *capture.Finding {
 	text += fmt.Sprintf(". If the values may be visible, run `%s` instead", release)
 	return &capture.Finding{Table: t.id, Repair: strings.Join(repairs, " && "), Text: text}
 }
-
-// mayMoveValues matches the overrides that a sink with hidden columns only accepts with a confirmation.
-var mayMoveValues = regexp.MustCompile(`^[^=]*\.(silver\.columns\.(renames|computed)|cdc\.format)=`)
 
 // unknownMasks returns why a table with a former name must wait for a sink that cannot be parsed, or "". No command fixes that.
 func (r *session) unknownMasks(t *table) (cause, repair string) {

@@ -29,7 +29,7 @@ func (wt *Watcher) migrationFix() string {
 		settings = append(settings, cfg.Settings(smt.TypesKey, admin.OtherTypes+strings.Join(types, ","))...)
 	}
 
-	return wt.snapshotFirst() + strings.TrimSpace(wt.rebuild()+" "+notice.Command(settings...))
+	return wt.snapshotFirst() + wt.rebuildWith(settings)
 }
 
 // suggestedRenames returns the entries that silver.columns.renames is missing.

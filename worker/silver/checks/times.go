@@ -152,7 +152,7 @@ func (wt *Watcher) describeUnreadable(f mergestate.Finding) (text, repair string
 	padded := f.Subject + "_time"
 	computed := fmt.Sprintf(`{%q:(string(after[%q])+"0000").substring(0,14)}`, padded, f.Subject)
 	settings := slices.Concat(c.Settings("silver.columns.computed", computed), wt.replaceTimeColumn(f.Subject, padded))
-	return text, notice.Advise(wt.rebuild()+" "+notice.Command(settings...),
+	return text, notice.Advise(wt.rebuildWith(settings),
 		"The suggested fix adds the column "+padded+" with the seconds, and uses that instead.", mayBeRight)
 }
 
@@ -199,7 +199,7 @@ func (wt *Watcher) withoutTimeColumn(f mergestate.Finding) (command, change stri
 	}
 
 	settings = append(settings, wt.replaceTimeColumn(column, recordTime)...)
-	return wt.rebuild() + " " + notice.Command(settings...), "The suggested fix uses the timestamp of the Kafka record instead."
+	return wt.rebuildWith(settings), "The suggested fix uses the timestamp of the Kafka record instead."
 }
 
 // replaceTimeColumn returns the settings that put one time column in the place of another, or that drop its periods if to is empty.

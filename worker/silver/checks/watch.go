@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/privacy/reveal"
 	"sluice.io/sluice/worker/silver/checks/audit"
 	"sluice.io/sluice/worker/silver/merge/decide"
 	"sluice.io/sluice/worker/silver/merge/gather"
@@ -210,6 +211,11 @@ func (wt *Watcher) setAndRebuild(key string, has, needs []string) string {
 		return wt.rebuild()
 	}
 	return wt.rebuild() + " " + notice.Command(wt.table.Config.Settings(key, strings.Join(values, ","))...)
+}
+
+// rebuildWith returns the command that rebuilds the table with some settings, and confirms them if they need that.
+func (wt *Watcher) rebuildWith(settings []string) string {
+	return strings.TrimSpace(wt.rebuild() + " " + notice.Command(reveal.Confirmed(wt.table.Config.Raw, settings...)...))
 }
 
 func (wt *Watcher) rebuild() string {

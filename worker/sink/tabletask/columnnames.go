@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/hiding"
+	"sluice.io/sluice/worker/privacy/reveal"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/sink"
 )
@@ -484,11 +485,15 @@ func (n *columnNames) repair(x *columnName, corrections map[string][]string, tab
 		}
 	}
 
-	lines := []string{notice.Command("sluice", "connector", "put", n.run.cfg.Name, "--patch", x.written()+"="+strings.Join(values, ","))}
+	settings := []string{x.written() + "=" + strings.Join(values, ",")}
 	if x.name != x.Setting {
-		lines[0] = x.cfg.SetCommand(x.Setting, strings.Join(values, ","))
+		settings = x.cfg.Settings(x.Setting, strings.Join(values, ","))
+	}
+	if config.HidingOf(x.Setting) != config.HidesListed { // A hidden name that has never matched can be replaced without a confirmation.
+		settings = reveal.Confirmed(x.cfg.Raw, settings...)
 	}
 
+	lines := []string{notice.Command(append([]string{"sluice", "connector", "put", n.run.cfg.Name, "--patch"}, settings...)...)}
 	for _, t := range tables {
 		has := slices.ContainsFunc(meant, func(c string) bool { return slices.Contains(t.Columns, c) })
 		if (has || len(meant) == 0) && len(lines) <= maxRebuilds {

@@ -234,6 +234,7 @@ func TestTheAdviceForAnUnknownNameFitsItsProperty(t *testing.T) {
 		"a column without bronze":      {noBronze + "silver.columns.exclude=kinds", "has no effect", "then rebuild", "exclude=kind" + rebuildA},
 		"one of many tables":           {manyTables + exclude, "of the connector", "then rebuild", "exclude=items" + rebuildA},
 		"an override":                  {"topic.override.t." + exclude, "topic.override.t.", "of the topic", "exclude=items" + rebuildA},
+		"an include list":              {"silver.columns.include=id,item", "item", "rebuild", "include=id,items --reveal" + rebuildA},
 		"a route":                      {route, "all records are skipped", "get the earlier records", "field=COLUMN"},
 		"a route without bronze":       {route + withoutBronze, "all records are skipped", "move the offsets back", "field=COLUMN"},
 		"an operation":                 {operation, "no record as a delete", "remove the deleted rows", "--yes"},

@@ -15,8 +15,8 @@
 //  6. Mistakes can be corrected. The status names a wrong setting or a missing schema. After the correction and a retry, the rows are those
 //     of a sink that was right from the start, or a notice says why not (faults_test.go).
 //
-// hiddenvalues_test.go has a generator of its own for the values that travel in the keys of records, and hiddenmigrations_test.go one for
-// the migrations that move them to other columns.
+// hiddenvalues_test.go has a generator of its own for the values that travel in the keys of records, hiddenmigrations_test.go one for
+// the migrations that move them to other columns, and hiddenchanges_test.go one for changes of the configuration.
 //
 // The checks use the product only to read Delta tables. All exceptions are in exceptions_test.go. A scenario that fails is shrunk, and
 // printed as a line for kept_test.go.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/cmd/sluice/tests/simulated"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/ports"
 )
 
@@ -81,6 +82,33 @@ func TestAMigrationRevealsNoHiddenValue(t *testing.T) {
 	for _, seed := range simulated.Seeds(t, 8) {
 		play(strconv.FormatUint(seed, 10), drawMigration(seed))
 	}
+}
+
+func TestTheFixForARenamedColumnWorksBesideAMask(t *testing.T) {
+	port := ports.Free(t)
+	synctest.Test(t, func(t *testing.T) {
+		m := migratedPlanting{planting: planting{format: "debezium", hiding: "mask"}}
+		s := &sink{run: &run{site: newSite(t, port)}, name: "c"}
+		config := m.configure(true)
+		config["columns.new"] = "allow"
+
+		m.insert(s.site, 1, "*mail level")
+		must(s.configureAs(config))
+		m.insert(s.site, 2, "*mail rank")
+		time.Sleep(auditTime)
+
+		notices := expect.Must(m.observe(s)).notices
+		i := slices.IndexFunc(notices, func(n notice) bool { return n.Kind == "column-renamed" })
+		if i < 0 {
+			t.Fatalf("the notices are %+v", notices)
+		}
+
+		s.isRemote = true
+		expect.Nil(t, s.runAll(notices[i].commands()), "the error of the fix")
+		time.Sleep(slowestPoll)
+		expect.Equal(t, expect.Must(m.observe(s)).Health, "ok")
+		expect.Equal(t, m.holder(s.lake, "silver/"), "")
+	})
 }
 
 // insert produces the row with an ID, which has some columns besides id and plan.

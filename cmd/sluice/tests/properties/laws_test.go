@@ -286,6 +286,9 @@ func (s *sink) follow(n notice) error {
 	if n.Kind == "column-held" && s.meet(needsApprovalPerTopic) {
 		n.Repair = strings.NewReplacer(topics[0]+".", "*.", topics[1]+".", "*.").Replace(n.Repair)
 	}
+
+	s.isRemote = true // A fix must include its confirmation.
+	defer func() { s.isRemote = false }()
 	return s.runAll(n.commands())
 }
 
