@@ -67,7 +67,9 @@ func (cs *Connectors) Discover(ctx context.Context, c cluster.Connector) ([]clus
 	if s, ok := conn.(class.Selector); ok {
 		cs.noteGoneTopics(g, c, s, topics)
 	}
+
 	cs.noteAbandonedInputs(ctx, g, c)
+	cs.notePausedGold(g, c)
 	return topics, tasks, inheritedTrace(g, c.Name)
 }
 

@@ -20,6 +20,7 @@ const (
 	kindTopicGone      = "topic-gone"
 	kindSourceDeleted  = "source-deleted"
 	kindInputAbandoned = lineage.KindInputAbandoned
+	kindReadable       = "values-readable"
 )
 
 // noteGoneTopics raises a notice for each topic that a pattern has matched so far and that is not among found. Its tasks end with
@@ -105,6 +106,33 @@ func (cs *Connectors) abandonedInputs(ctx context.Context, g *lineage.Graph, con
 	}
 
 	return open, unreadable
+}
+
+// notePausedGold passes a running connector's notice about readable values to the paused or stopped gold tables that are made of its
+// tables. They keep the values after that notice has ended, so theirs stays until they run, and remove or report the values themselves.
+func (cs *Connectors) notePausedGold(g *lineage.Graph, c cluster.Connector) {
+	reporter, key := cs.Cluster.Reporter(c.Name, c.Version), notice.Key{Kind: kindReadable, Subject: "paused"}
+	reporter.Clear(key)
+	if len(reporter.Keys(kindReadable)) == 0 {
+		return
+	}
+
+	isOfValues := func(n notice.Notice) bool { return n.Kind == kindReadable && n.Key != key }
+	isReadable := func(s lineage.Stage) bool { return s.Connector == c.Name && slices.ContainsFunc(s.Notices, isOfValues) }
+
+	for _, reader := range cs.Cluster.Connectors() {
+		for _, flow := range g.Flows(reader.Name) {
+			isPausedGold := flow.Kind == lineage.GoldClaim && reader.Target != cluster.TargetRunning
+			if isPausedGold && slices.ContainsFunc(g.Upstream(flow.Output), isReadable) {
+				cs.Cluster.Reporter(reader.Name, reader.Version).Raise(notice.Notice{
+					Key:      key,
+					Standing: true,
+					Text:     "An input has hidden columns, and " + flow.Output.Path + " may show their values until its connector runs.",
+					Repair:   notice.Command("sluice", "connector", "resume", reader.Name),
+				})
+			}
+		}
+	}
 }
 
 func dismissAbandoned(connector, path string) string {

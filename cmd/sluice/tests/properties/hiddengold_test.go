@@ -40,7 +40,7 @@ func TestTheOldVersionsOfGoldExpireAfterANewMask(t *testing.T) {
 
 		isReported := func(name string) bool {
 			_, status := s.request("GET", "/sluice/v1/connectors/"+name+"/notices", nil)
-			return strings.Contains(string(status), "old versions of gold/"+name)
+			return strings.Contains(string(status), "values-readable")
 		}
 
 		// One row has no value to hide, so its file stays in the gold tables.
@@ -51,13 +51,13 @@ func TestTheOldVersionsOfGoldExpireAfterANewMask(t *testing.T) {
 
 		all := "SELECT id, " + planted.sourceName() + ` FROM "` + plantedTable + `"`
 		run(gold("first", all), gold("paused", all), gold("kept", all)+" versions.retention.ms=86400000",
-			gold("second", "SELECT * FROM gold.first"))
-		run("pause paused", "put c --patch silver.columns.mask="+planted.sourceName())
+			gold("second", "SELECT * FROM gold.first"), gold("stopped", all), gold("behind", "SELECT * FROM gold.stopped"))
+		run("pause paused", "stop stopped", "pause behind", "put c --patch silver.columns.mask="+planted.sourceName())
 		run(gold("later", all))
 
 		want := func(names ...string) {
 			t.Helper()
-			for _, name := range []string{"first", "second", "paused", "kept", "later"} {
+			for _, name := range []string{"first", "second", "paused", "kept", "later", "stopped", "behind"} {
 				expect.Equal(t, isReadable("gold/"+name+"/"), slices.Contains(names, name), name, "is readable")
 				expect.Equal(t, isReported(name), slices.Contains(names, name), name, "is reported")
 			}
@@ -65,15 +65,19 @@ func TestTheOldVersionsOfGoldExpireAfterANewMask(t *testing.T) {
 
 		time.Sleep(20 * time.Minute)
 		run("resume paused")
-		want("first", "second", "paused", "kept")
+		want("first", "second", "paused", "kept", "stopped", "behind")
 
 		time.Sleep(15 * time.Minute)
-		want("paused", "kept")
+		want("paused", "kept", "stopped", "behind")
 		expect.Equal(t, isReadable("silver/"), false)
 
 		s.stopNode()
 		s.startNode()
 		time.Sleep(20 * time.Minute)
+		want("kept", "stopped", "behind")
+
+		run("resume stopped", "resume behind")
+		time.Sleep(35 * time.Minute)
 		want("kept")
 	})
 }
