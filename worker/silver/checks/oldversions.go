@@ -179,10 +179,14 @@ func (wt *Watcher) describeOldVersions(f mergestate.Finding) (text, repair strin
 
 	text = fmt.Sprintf("A rebuild has hidden %s in the current rows, but old versions of the table and of its gold tables show the values "+
 		"until they are vacuumed.", describeParts(m, columns))
-	wait := "You can wait for that, or dismiss the notice to accept the values. The statistics in the logs may keep some until those expire."
+	expire := notice.Command("sluice", "connector", "put", m.Connector, "--patch", "versions.retention.ms=1800000")
+	wait := "You can wait for that, or dismiss the notice to accept the values. The statistics in the logs may keep some until those " +
+		"expire.\nTo delete the old versions sooner, run `" + expire + "`, which limits time travel and change feeds in all tables of the " +
+		"connector to 30 minutes. Gold connectors have the same property."
 	if m.Snap != nil && rebuildlog.ExpiresOldVersions(m.Snap, m.Config) {
 		wait = "No action is needed, since the old versions expire half an hour after the rebuild."
 	}
+
 	return wt.withErasureAdvice(text, notice.Advise("", wait,
 		"A gold table that is no longer updated keeps them until you correct its query or drop it."), columns)
 }

@@ -368,11 +368,8 @@ func (wt *Watcher) withErasureAdvice(problem, fix string, columns []string) (tex
 	}
 
 	if len(kept) > 0 {
-		expire := notice.Command("sluice", "connector", "put", m.Connector, "--patch", "versions.retention.ms=1800000")
 		repair = notice.Advise(repair,
-			fmt.Sprintf("The table needs %s for its key, partitions or order, so it cannot be erased%s.", strings.Join(kept, ", "), expiry),
-			"To delete the old versions sooner, run `"+expire+"`, which limits time travel in all tables of the connector to 30 minutes. Gold "+
-				"connectors have the same property.")
+			fmt.Sprintf("The table needs %s for its key, partitions or order, so it cannot be erased%s.", strings.Join(kept, ", "), expiry))
 	}
 
 	if slices.ContainsFunc(columns, m.AwaitsReview) {

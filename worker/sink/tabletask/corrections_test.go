@@ -336,6 +336,16 @@ func TestOldVersionsExpireAfterANewMask(t *testing.T) {
 			sinktest.Pass(4 * time.Minute)
 			expect.Equal(t, isReadable(), !c.expires)
 			expect.Equal(t, len(r.Notices.All()) == 0, c.expires, r.Notices.All())
+			if c.expires {
+				return
+			}
+
+			const advised = " versions.retention.ms=1800000"
+			expect.Contains(t, r.Notices.All()[0].Repair, "--patch"+advised)
+			r.start(masksMail + c.settings + advised)
+			sinktest.Pass(35 * time.Minute)
+			expect.Equal(t, isReadable(), false)
+			r.WantNotices("")
 		})
 	}
 }
