@@ -64,6 +64,10 @@ func newAdoptScene(t *testing.T) *adoptScene {
 			"topics.regex":       `shop\..+`,
 			"commit.interval.ms": "250",
 			"versions.max":       "1000",
+
+			// Outside an adoption, a new sink with these lists needs a confirmation.
+			"silver.columns.exclude":                       "pin",
+			"topic.override.shop.a.silver.columns.exclude": "iban",
 		},
 		Defaults: map[string]string{"commit.interval.ms": "250", "versions.max": "1000"},
 	}

@@ -118,6 +118,20 @@ func TestTheBronzeOfASinkThatMasksGetsNoNewEntry(t *testing.T) {
 	}
 }
 
+func TestTheBronzeOfASinkThatMasksGetsAnEntryOnRequest(t *testing.T) {
+	t.Parallel()
+	for url, has := range startCatalogs(t) {
+		b := broker.Start(t)
+		b.Topic("users", 1)
+		b.Put(broker.Rec("users", 0, cdctest.ID(1), cdctest.Event{After: `{"id":1,"mail":"a"}`, LSN: 1}.String()))
+
+		n := startNode(t, b.Servers(), nil, "catalog.url", url, "catalog.interval", "1s", "catalog.bronze", "true")
+		config := object("connector.class", "LakehouseSink", "topics", "users", "silver.columns.exclude", "mail")
+		n.call("PUT", "/connectors/shop/config", config, http.StatusCreated)
+		proc.Eventually(t, 2*time.Minute, "bronze.users has an entry in "+url, func() (bool, string) { return has("bronze.users"), "" })
+	}
+}
+
 func TestRecordsThatNoPresentSinkHasStoredGetNoNewEntry(t *testing.T) {
 	t.Parallel()
 	for _, isLost := range []bool{true, false} {
