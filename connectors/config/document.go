@@ -62,12 +62,20 @@ func Documents(text string) ([]Document, error) {
 	return all, err
 }
 
+const keepOne = "keep one, and give it all the values that you need"
+
 func setTwice(key string, line int) error {
-	return &textfile.Error{Line: line, Column: 1, Problem: key + " is set twice", Hint: "keep one, and give it all the values that you need"}
+	return &textfile.Error{Line: line, Column: 1, Problem: key + " is set twice", Hint: keepOne}
 }
 
-// FileDocuments is Documents for the text of a file. Its name decides whether lines of "key: value" are YAML or properties. Of a repeated
-// property in JSON or in properties the last one counts, as in Kafka Connect.
+// mayReplace reports whether a file's later value of a property may replace its earlier one, as in Kafka Connect. A list of hidden columns
+// may not, because the columns of the earlier list would be readable.
+func mayReplace(key, earlier, later string) bool {
+	return earlier == later || !isKey(key, MaskKey, ExcludeKey, BronzeExcludeKey, "column.exclude.list", "field.exclude.list")
+}
+
+// FileDocuments is Documents for the text of a file. Its name decides whether lines of "key: value" are YAML or properties. A repeated
+// property in JSON or in properties is refused only if mayReplace forbids it.
 func FileDocuments(name, text string) ([]Document, error) {
 	all, err := parseDocuments(strings.ToLower(filepath.Ext(name)), text)
 	for _, d := range all {
@@ -146,8 +154,11 @@ func propertiesDocument(text string) ([]Document, error) {
 	literal := map[string]bool{}
 	var repetition error
 	for _, p := range ps {
-		if _, isRepeated := config[p.Key]; isRepeated {
+		if earlier, isRepeated := config[p.Key]; isRepeated {
 			repetition = setTwice(p.Key, p.Line)
+			if !mayReplace(p.Key, earlier, p.Value) {
+				return nil, repetition
+			}
 		}
 
 		literal[p.Key] = strings.HasPrefix(p.RawValue, `\`)

@@ -80,6 +80,20 @@ func TestOnlyAFileMayRepeatAProperty(t *testing.T) {
 	expect.Error(t, err, "config is set twice")
 }
 
+func TestAFileMayNotReplaceAListOfHiddenColumns(t *testing.T) {
+	t.Parallel()
+
+	for _, key := range []string{MaskKey, ExcludeKey, BronzeExcludeKey, "column.exclude.list", "topic.override.users." + MaskKey} {
+		for _, form := range []string{"%[1]s=mail\n%[1]s=%[2]s", "%[1]s: mail\n%[1]s: %[2]s", `{"%[1]s": "mail", "%[1]s": "%[2]s"}`} {
+			_, err := FileDocuments("", fmt.Sprintf(form, key, "phone"))
+			expect.Error(t, err, key+" is set twice", form)
+
+			equal := expect.Must(FileDocuments("", fmt.Sprintf(form, key, "mail")))
+			expect.Equal(t, equal[0].Config[key], "mail", form)
+		}
+	}
+}
+
 func TestAMistakeInAPropertiesFileHasItsLine(t *testing.T) {
 	t.Parallel()
 

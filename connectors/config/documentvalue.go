@@ -65,18 +65,21 @@ func flatten(config map[string]string, object json.RawMessage, names ...string) 
 		return err
 	}
 
-	own := map[string]bool{} // of a repeated member the last one counts, as in Kafka Connect
+	own := map[string]bool{}
 	for _, m := range members {
 		path := append(slices.Clip(names), m.name)
 		key := strings.Join(path, ".")
 		text, whole, err := textOf(key, m.value)
-		_, taken := config[key]
+
+		earlier, taken := config[key]
 		switch {
 		case err != nil:
 		case !whole:
 			err = flatten(config, m.value, path...)
 		case taken && !own[key]:
 			err = fmt.Errorf("%s is set twice, in nested and in dotted form: remove one", key)
+		case taken && !mayReplace(key, earlier, text):
+			err = fmt.Errorf("%s is set twice: %s", key, keepOne)
 		default:
 			config[key], own[key] = text, true
 		}
