@@ -219,13 +219,14 @@ export const rows = (sql, options) => runQuery(sql, "sluice", options).catch((e)
   throw e instanceof Refused ? new Refused(e.status, withoutPosition(e.message)) : e;
 });
 
-// runQuery runs a SELECT and returns at most so many rows: {rows, more, hint, warning}. Numbers keep all their digits.
+// runQuery runs a SELECT and returns at most so many rows: {rows, more, hint, warning, tables}. Numbers keep all their digits.
 export async function runQuery(sql, dialect, {params = [], most = 1000, signal} = {}) {
   const stop = new AbortController();
   signal?.addEventListener("abort", () => stop.abort());
   const got = await answer("/sluice/v1/sql", {accept: "application/x-ndjson", body: {sql, params, dialect}, signal: stop.signal});
   const reader = got.body.pipeThrough(new TextDecoderStream()).getReader(), hint = got.headers.get("Sluice-Hint");
   const warning = got.headers.get("Sluice-State-Warning");
+  const tables = (got.headers.get("Sluice-Table-Version") ?? "").split(/@v\d+(?:, |$)/).filter(Boolean);
   const out = [];
   for (let text = ""; ;) {
     const {value = "", done} = await reader.read().catch(brokenOff);
@@ -237,10 +238,10 @@ export async function runQuery(sql, dialect, {params = [], most = 1000, signal} 
     text = done ? "" : lines.pop();
     for (const line of lines) {
       if (line === "") continue;
-      if (out.length === most) { stop.abort(); return {rows: out, more: true, hint, warning}; }
+      if (out.length === most) { stop.abort(); return {rows: out, more: true, hint, warning, tables}; }
       out.push(parse(line));
     }
-    if (done) return {rows: out, more: false, hint, warning};
+    if (done) return {rows: out, more: false, hint, warning, tables};
   }
 }
 

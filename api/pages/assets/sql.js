@@ -66,6 +66,7 @@ async function run() {
     answered = sql;
     shown.set(r);
     show(hint, r.warning && h("p", {class: "notice wait"}, `Warning: ${r.warning}.`), r.hint && h("p", {class: "notice wait"}, r.hint));
+    warnOfTables(r.tables, mine);
     lists.ran(sql);
     show(command, how(curl("POST", "/sluice/v1/sql", JSON.stringify({sql: sent(sql), dialect: dialect.value}))));
   } catch (e) {
@@ -77,6 +78,16 @@ async function run() {
   } finally {
     if (mine === running) stop.hidden = true;
   }
+}
+
+// warnOfTables adds each reason not to trust a table of a result, unless another query has begun. The result does not wait for that.
+async function warnOfTables(/** @type {string[]} */ paths, /** @type {AbortController} */ query) {
+  const describe = (path) => ask(`/sluice/v1${at("tables", path)}?catalog_name=false`).catch(() => ({}));
+  const described = await Promise.all([...new Set(paths)].map(describe));
+  if (query !== running) return;
+
+  const reasons = new Set(described.map((t) => t.health_reason).filter(Boolean));
+  for (const reason of reasons) hint.append(h("p", {class: "notice wait"}, `The result may be stale or wrong: ${reason}`));
 }
 
 /** position returns where in the text an error is, or -1. The node counts characters, from 1. */

@@ -49,6 +49,16 @@ func TestConsoleShowsValuesExactly(t *testing.T) {
 	t.Run("binary column", func(t *testing.T) { filterBytes(t, s) })
 	t.Run("zones", func(t *testing.T) { readZones(t, s) })
 	t.Run("line break in the editor", func(t *testing.T) { breakALine(t, s) })
+	t.Run("stale result", func(t *testing.T) { queryAPausedTable(t, s) })
+}
+
+func queryAPausedTable(t *testing.T, s session) {
+	s.open(t, "/sql?sql="+url.QueryEscape("SELECT count(*) FROM silver.odd a JOIN silver.odd b USING (id)"))
+	s.Eval(t, `fetch("/connectors/odd/pause", {method: "PUT"}).then((answer) => answer.ok)`, nil)
+
+	// A node may answer from what it knew a moment ago, so the query is repeated.
+	s.Eval(t, `setInterval(() => document.querySelector("button.primary").click(), 2000)`, nil)
+	s.Wait(t, says(".notice.wait", "^The result may be stale or wrong: connector odd.* is paused"))
 }
 
 // rendered is an expression that is true if an element that a selector finds is drawn with a text, including its white space.
