@@ -46,10 +46,7 @@ func protected(t *testing.T, audit *strings.Builder) *Server {
 		t.Fatal(err)
 	}
 
-	s, err := New(Options{Metrics: http.NotFoundHandler(), Admin: noAdmin{}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := New(Options{Metrics: http.NotFoundHandler(), Admin: noAdmin{}})
 	s.Protect(g, slog.New(slog.NewTextHandler(audit, nil)))
 	return s
 }

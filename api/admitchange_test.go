@@ -12,9 +12,9 @@ import (
 
 func TestOnlyMembersCanBeChangedWhileChangesAreRefused(t *testing.T) {
 	t.Parallel()
-	s := expect.Must(New(Options{
+	s := New(Options{
 		AdmitChange: func(context.Context) error { return cluster.Errorf(cluster.ErrConflict, "n3 is too old") },
-	}))
+	})
 
 	for _, request := range [][2]string{
 		{http.MethodDelete, "/connectors/c/offsets"},

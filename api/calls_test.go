@@ -69,10 +69,7 @@ func TestCallsHaveTheRightsOfREST(t *testing.T) {
 // The paths of Kafka Connect are not affected.
 func TestCrossOriginPagesMaySendHeaders(t *testing.T) {
 	t.Parallel()
-	s, err := New(Options{Metrics: http.NotFoundHandler(), Admin: noAdmin{}, AllowOrigin: "https://shop.example"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := New(Options{Metrics: http.NotFoundHandler(), Admin: noAdmin{}, AllowOrigin: "https://shop.example"})
 
 	for path, want := range map[string]string{
 		events.Prefix + "crm/customer/C1": "if-match,idempotency-key",

@@ -88,10 +88,7 @@ func TestPagesAskForThemselves(t *testing.T) {
 // TestStreamsEndWithTheServer checks that an open page does not delay the shutdown of a node.
 func TestStreamsEndWithTheServer(t *testing.T) {
 	t.Parallel()
-	s, err := New(Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := New(Options{})
 
 	s.router.Handle("/stream", s.guarded(access.Public, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)

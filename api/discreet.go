@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice/phrase"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // deadLetters is the table that has the records of which traces speak.
@@ -106,7 +107,7 @@ func (s *Server) statsFor(ctx context.Context) (answer, error) {
 	if s.seesAllRows(ctx) {
 		return ok(s.Stats())
 	}
-	text, err := marshal(s.Stats())
+	text, err := jsontext.MarshalReadable(s.Stats())
 	if err != nil {
 		return answer{}, err
 	}
@@ -196,6 +197,6 @@ func withoutLakes(text string, lakes map[string]string, spell func(string) strin
 }
 
 func inJSON(s string) string {
-	b, _ := marshal(s) // a text always encodes
+	b, _ := jsontext.MarshalReadable(s) // a text always encodes
 	return string(b[1 : len(b)-1])
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/api/access"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 type handler func(request) (answer, error)
@@ -112,7 +113,7 @@ func (e endpoint) serve(r *http.Request) (answer, error) {
 		shown.message = withoutLakes(shown.message, lakes, func(s string) string { return s })
 		return a, &shown
 	case a.body != nil:
-		text, err := marshal(a.body)
+		text, err := jsontext.MarshalReadable(a.body)
 		a.body = nil
 		a.raw = []byte(withoutLakes(string(text), lakes, inJSON))
 		a.contentType = "application/json"

@@ -56,10 +56,7 @@ func TestWhoMaySendCommands(t *testing.T) {
 
 // BenchmarkCommand measures the cost of a command without the decision.
 func BenchmarkCommand(b *testing.B) {
-	s, err := New(Options{Version: "1.0.0"})
-	if err != nil {
-		b.Fatal(err)
-	}
+	s := New(Options{Version: "1.0.0"})
 	s.Events(events.Options{Store: takes{}})
 	b.ReportAllocs()
 

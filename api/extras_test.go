@@ -175,14 +175,12 @@ func TestRequestLogAndHeaders(t *testing.T) {
 	var out bytes.Buffer
 	w := newWorld(t, func(o *Options) {
 		o.Logger = slog.New(slog.NewTextHandler(&out, nil))
-		o.ResponseHeaders = `set X-Frame-Options:DENY, "add Cache-Control: no-cache, no-store", setDate Expires:x`
 		o.AllowOrigin, o.AllowMethods = "https://ui.example", "GET,PUT"
 	})
 
 	got := w.send("GET", "/", "", "User-Agent: curl/8\nOrigin: https://ui.example")
 	h := got.Header()
-	if h.Get("X-Frame-Options") != "DENY" || h.Get("Cache-Control") != "no-cache, no-store" || h.Get("Expires") == "" ||
-		h.Get("Access-Control-Allow-Origin") != "https://ui.example" {
+	if h.Get("Access-Control-Allow-Origin") != "https://ui.example" {
 		t.Errorf("%v", h)
 	}
 	if !regexp.MustCompile(`192\.0\.2\.1 - - \[[^]]+\] .*GET / HTTP/1\.1.* 200 93 .*-.* .*curl/8.* \d+`).MatchString(out.String()) {
@@ -198,20 +196,6 @@ func TestRequestLogAndHeaders(t *testing.T) {
 	if got.Header().Get("Access-Control-Allow-Origin") != "" {
 		t.Error("a stranger's origin")
 	}
-	if _, err := New(Options{ResponseHeaders: "drop X:y"}); err == nil {
-		t.Error("a bad rule")
-	}
-}
-
-func TestTopicTrackingOff(t *testing.T) {
-	t.Parallel()
-	newWorld(t, func(o *Options) { o.NoTopicTracking = true }).run([]step{
-		{do: "GET /connectors/a/topics", status: 403, want: errorOf(403, "Topic tracking is disabled.")},
-		{do: "PUT /connectors/a/topics/reset", status: 403},
-	})
-	newWorld(t, func(o *Options) { o.NoTopicReset = true }).run([]step{
-		{do: "PUT /connectors/a/topics/reset", status: 403, want: errorOf(403, "Topic tracking reset is disabled.")},
-	})
 }
 
 // TestOverTheWire checks what httptest's recorder cannot: HEAD, Location, a POST without Expect, and encoded paths.

@@ -530,9 +530,6 @@ func newTestServer(t *testing.T, change func(*Options)) (*Server, *fakeCluster, 
 		change(&o)
 	}
 
-	s, err := New(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := New(o)
 	return s, c, l
 }

@@ -230,9 +230,6 @@ func (s *Server) restartTask(r request) (answer, error) {
 }
 
 func (s *Server) getTopics(r request) (answer, error) {
-	if s.NoTopicTracking {
-		return answer{}, fail(http.StatusForbidden, "Topic tracking is disabled.")
-	}
 	if err := s.current(r.Context()); err != nil {
 		return answer{}, err
 	}
@@ -245,13 +242,6 @@ func (s *Server) getTopics(r request) (answer, error) {
 }
 
 func (s *Server) resetTopics(r request) (answer, error) {
-	if s.NoTopicTracking {
-		return answer{}, fail(http.StatusForbidden, "Topic tracking is disabled.")
-	}
-	if s.NoTopicReset {
-		return answer{}, fail(http.StatusForbidden, "Topic tracking reset is disabled.")
-	}
-
 	doing(r.Context(), "waiting for the cluster to reset the active topics of connector %s", r.connector())
 	if err := s.Cluster.ResetActiveTopics(r.Context(), r.connector()); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return answer{}, err

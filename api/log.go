@@ -128,79 +128,9 @@ func printable(r rune) rune {
 	return r
 }
 
-// headerRule is one rule of response.http.headers.config.
-type headerRule struct {
-	add  bool
-	date bool
-	name string
-	text string
-}
-
-// parseHeaderRules reads "[set|add|setDate|addDate] name:value" rules with commas between; a rule with commas inside is
-// quoted.
-func parseHeaderRules(s string) ([]headerRule, error) {
-	var out []headerRule
-	for _, rule := range splitQuoted(s) {
-		action, rest, found := strings.Cut(strings.TrimSpace(rule), " ")
-		name, value, colon := strings.Cut(rest, ":")
-		name = strings.TrimSpace(name)
-		if !found || !colon || name == "" || strings.ContainsAny(name, " \t") || !slices.Contains([]string{"set", "add", "setDate", "addDate"},
-			action) {
-			return nil, fmt.Errorf("response.http.headers.config: %q is not of the form \"[set|add|setDate|addDate] name:value\"", rule)
-		}
-
-		out = append(out, headerRule{
-			add:  strings.HasPrefix(action, "add"),
-			date: strings.HasSuffix(action, "Date"),
-			name: name,
-			text: strings.TrimSpace(value),
-		})
-	}
-
-	return out, nil
-}
-
-func splitQuoted(s string) []string {
-	var out []string
-	var b strings.Builder
-	in := false
-	flush := func() {
-		if t := strings.TrimSpace(b.String()); t != "" {
-			out = append(out, t)
-		}
-		b.Reset()
-	}
-
-	for _, r := range s {
-		switch {
-		case r == '"':
-			in = !in
-		case r == ',' && !in:
-			flush()
-		default:
-			b.WriteRune(r)
-		}
-	}
-
-	flush()
-	return out
-}
-
-// addHeaders adds the configured headers and those of CORS.
+// addHeaders adds the headers of CORS.
 func (s *Server) addHeaders(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	for _, rule := range s.headers {
-		v := rule.text
-		if rule.date {
-			v = time.Now().UTC().Format(http.TimeFormat)
-		}
-		if rule.add {
-			h.Add(rule.name, v)
-		} else {
-			h.Set(rule.name, v)
-		}
-	}
-
 	if origin := r.Header.Get("Origin"); origin != "" && s.allowsOrigin(origin) {
 		h.Set("Access-Control-Allow-Origin", origin)
 		h.Set("Access-Control-Allow-Credentials", "true")

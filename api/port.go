@@ -281,12 +281,8 @@ type Options struct {
 
 	// Timeout limits a request (default 90 s), and HealthTimeout a GET /health (default 10 s).
 	Timeout, HealthTimeout time.Duration
-	// NoTopicTracking and NoTopicReset switch the two topics endpoints off (403).
-	NoTopicTracking, NoTopicReset bool
 	// AllowOrigin and AllowMethods are access.control.allow.origin and .methods: CORS is off while empty.
 	AllowOrigin, AllowMethods string
 	// Hosts are the names, besides localhost, by which browsers on this machine may reach a node that does not identify callers.
 	Hosts []string
-	// ResponseHeaders is response.http.headers.config: "set X-Frame-Options:DENY, add Cache-Control:no-cache".
-	ResponseHeaders string
 }

@@ -56,10 +56,7 @@ func TestCPUProfile(t *testing.T) {
 // TestProfilesOfAnOpenNode checks that a node without rules gives profiles only to programs on its machine.
 func TestProfilesOfAnOpenNode(t *testing.T) {
 	t.Parallel()
-	s, err := New(Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := New(Options{})
 
 	for _, c := range []struct {
 		from, host, header, value string

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -20,6 +19,7 @@ import (
 	"sluice.io/sluice/api/pages"
 	"sluice.io/sluice/api/query"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // Server answers REST requests. It is an http.Handler, safe for concurrent use.
@@ -30,7 +30,6 @@ type Server struct {
 	router    *mux.Router
 	resources *mux.Router
 	writers   *config.Writers
-	headers   []headerRule
 	access    *access.Guard
 	audit     *slog.Logger
 	pace      pace
@@ -46,8 +45,8 @@ type Server struct {
 	closeStreams context.CancelFunc
 }
 
-// New returns a Server. It fails for invalid settings.
-func New(o Options) (*Server, error) {
+// New returns a Server.
+func New(o Options) *Server {
 	s := &Server{Options: o}
 	if s.Registry == nil {
 		s.Registry = config.NewRegistry(o.Version)
@@ -61,11 +60,6 @@ func New(o Options) (*Server, error) {
 	s.Timeout = cmp.Or(s.Timeout, 90*time.Second)
 	s.HealthTimeout = cmp.Or(s.HealthTimeout, 10*time.Second)
 	s.Commit = cmp.Or(s.Commit, "0000000000000000")
-	var err error
-	s.headers, err = parseHeaderRules(o.ResponseHeaders)
-	if err != nil {
-		return nil, err
-	}
 
 	// Names are percent-encoded path segments and may contain slashes, so paths are matched in their encoded form.
 	s.resources = mux.NewRouter().UseEncodedPath().SkipClean(true)
@@ -73,7 +67,7 @@ func New(o Options) (*Server, error) {
 	s.router = mux.NewRouter().UseEncodedPath().SkipClean(true)
 	s.router.NotFoundHandler = s.resources
 	s.routes()
-	return s, nil
+	return s
 }
 
 // routes registers all resources, with the right that each method requires. A method that reads a body declares that,
@@ -257,7 +251,7 @@ func (a answer) write(w http.ResponseWriter) {
 	b, kind := a.raw, a.contentType
 	if a.body != nil {
 		var err error
-		b, err = marshal(a.body)
+		b, err = jsontext.MarshalReadable(a.body)
 		if err != nil {
 			writeError(w, &restError{status: http.StatusInternalServerError, message: err.Error()})
 			return
@@ -284,7 +278,7 @@ func (a answer) write(w http.ResponseWriter) {
 }
 
 func writeError(w http.ResponseWriter, e *restError) {
-	b, err := marshal(errorBody{Code: e.status, Message: e.message})
+	b, err := jsontext.MarshalReadable(errorBody{Code: e.status, Message: e.message})
 	if err != nil {
 		b = []byte(`{"error_code":500,"message":null}`)
 	}
@@ -311,15 +305,4 @@ func writeError(w http.ResponseWriter, e *restError) {
 type errorBody struct {
 	Code    int    `json:"error_code"`
 	Message string `json:"message"`
-}
-
-// marshal returns JSON like Jackson's: without escapes for HTML and without a final newline.
-func marshal(v any) ([]byte, error) {
-	var b strings.Builder
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		return nil, err
-	}
-	return []byte(strings.TrimSuffix(b.String(), "\n")), nil
 }

@@ -42,10 +42,7 @@ func (p onDemandStore) Follow(ctx context.Context, _ string, _ events.Span, begu
 func TestStreamsLastAsLongAsTheirClients(t *testing.T) {
 	t.Parallel()
 	const limit = 20 * time.Millisecond
-	s, err := New(Options{Metrics: http.NotFoundHandler(), Admin: noAdmin{}, Timeout: limit})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := New(Options{Metrics: http.NotFoundHandler(), Admin: noAdmin{}, Timeout: limit})
 
 	store := onDemandStore{notify: make(chan string)}
 	s.Events(events.Options{Store: store, May: func(*http.Request, string) error { return nil }})

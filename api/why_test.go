@@ -33,10 +33,7 @@ func TestWhyAuthenticates(t *testing.T) {
 
 func TestWhyAsksTheNode(t *testing.T) {
 	t.Parallel()
-	s, err := New(Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := New(Options{})
 
 	s.Explain(Explainer{
 		May: func(r *http.Request, table string) error {

@@ -3,13 +3,14 @@ package console
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // Entry is something that pages show: a connector, a task or a node.
@@ -98,7 +99,7 @@ func (b *Board) refresh(ctx context.Context, now time.Time) {
 
 	trails := map[string][]point{}
 	for _, e := range entries {
-		text, err := marshal(e.Value)
+		text, err := jsontext.MarshalReadable(e.Value)
 		if err != nil {
 			continue // a value of our own always encodes
 		}
@@ -130,15 +131,6 @@ func trail(t []point, newest int64, now time.Time) []point {
 		old++
 	}
 	return t[old:]
-}
-
-// marshal does not escape markup, since pages never interpret it.
-func marshal(v any) ([]byte, error) {
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	err := enc.Encode(v)
-	return bytes.TrimSpace(b.Bytes()), err
 }
 
 // ServeHTTP implements http.Handler.
@@ -267,7 +259,7 @@ func (b *Board) news(l *listener) []byte {
 	}
 
 	l.began = true
-	text, err := marshal(head)
+	text, err := jsontext.MarshalReadable(head)
 	if err != nil {
 		return nil // texts and numbers always encode
 	}
@@ -279,7 +271,7 @@ func part(out *bytes.Buffer, id string, text []byte) {
 		out.WriteByte(',')
 	}
 
-	name, err := marshal(id)
+	name, err := jsontext.MarshalReadable(id)
 	if err != nil {
 		return // a text always encodes
 	}

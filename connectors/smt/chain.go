@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 const classPrefix = "org.apache.kafka.connect.transforms."
@@ -415,16 +416,7 @@ type settings struct {
 
 func (s settings) get(key string) string { return strings.TrimSpace(s.config[s.prefix+key]) }
 
-func list(s string) []string {
-	var out []string
-	for x := range strings.SplitSeq(s, ",") {
-		x = strings.TrimSpace(x)
-		if x != "" {
-			out = append(out, x)
-		}
-	}
-	return out
-}
+func list(s string) []string { return textfile.List(s) }
 
 // whole compiles a regular expression that must match the whole text, like Java's matches.
 func whole(expr string) (*regexp.Regexp, error) { return regexp.Compile(`^(?:` + expr + `)$`) }

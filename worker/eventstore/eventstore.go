@@ -133,7 +133,7 @@ func (c *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snap
 			c.Name)
 	}
 
-	restore, err := rebuild.RestoreAsBuilt(table, "", n.Cluster.Connectors)
+	restore, err := rebuild.RestoreAsBuilt(table, n.Cluster.Connectors)
 	if err != nil {
 		return answer, class.Invalidf("%s: %w", path, err)
 	}

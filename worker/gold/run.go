@@ -149,13 +149,13 @@ func (r *run) step(ctx context.Context, began time.Time) (Result, error) {
 	}
 
 	if err != nil && result.Anew {
-		r.due = later(r.due, began.Add(r.limit.retryPause()))
+		r.due = delay.Later(r.due, began.Add(r.limit.retryPause()))
 	}
 
 	if err == nil {
 		watch.CurrentAt(r.currency.note(r.maintainer, began))
 		paid := r.limit.charge(began, r.bill().Writes, result)
-		if paid.After(later(r.due, time.Now())) && !owesErasure(r.maintainer) {
+		if paid.After(delay.Later(r.due, time.Now())) && !owesErasure(r.maintainer) {
 			r.limitedUntil = paid
 			watch.Explain(watchdog.CostLimit, paid)
 		}
@@ -181,11 +181,11 @@ func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 	for pause := every; ; {
 		began := time.Now()
 		result, err := r.step(ctx, began)
-		earliest := later(r.due, r.restUntil)
-		due := later(earliest, r.limitedUntil)
+		earliest := delay.Later(r.due, r.restUntil)
+		due := delay.Later(earliest, r.limitedUntil)
 		r.noteFailure(t, k, err)
 		r.watchOldVersions(ctx)
-		reportPositions(watchdog.From(ctx), k, err, later(due, m.currentAt()))
+		reportPositions(watchdog.From(ctx), k, err, delay.Later(due, m.currentAt()))
 
 		switch {
 		case ctx.Err() != nil:
@@ -223,7 +223,7 @@ func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 			pause = poll.next(k.Choice(), every)
 		}
 
-		r.work.rest(later(later(r.due, r.limitedUntil), began.Add(pause)), err == nil && time.Now().Before(r.restUntil))
+		r.work.rest(delay.Later(delay.Later(r.due, r.limitedUntil), began.Add(pause)), err == nil && time.Now().Before(r.restUntil))
 		if !delay.Sleep(ctx, time.Until(earliest)) || !r.awaitLimit(ctx) {
 			return nil
 		}
@@ -269,18 +269,11 @@ func (c *currency) note(k *Maintainer, began time.Time) time.Time {
 	case choice.BehindSince.IsZero():
 		*c = currency{at: began}
 	case !slices.ContainsFunc(choice.Tables, isOlder):
-		*c = currency{at: later(c.at, c.seenAt), seenAt: began, seen: map[string]int64{}}
+		*c = currency{at: delay.Later(c.at, c.seenAt), seenAt: began, seen: map[string]int64{}}
 		for _, s := range k.Inputs() {
 			c.seen[s.Table().Path()] = s.Version
 		}
 	}
 
 	return c.at
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

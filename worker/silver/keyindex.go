@@ -147,7 +147,6 @@ func (m *Merger) Scrub(ctx context.Context, rows int) error {
 	if !m.ready || m.Delta == nil {
 		return nil
 	}
-	m.stats.Scrubs++
 	defer m.Runs.Use(ctx)()
 
 	why, err := m.TableKeys().Compare(ctx, rows)

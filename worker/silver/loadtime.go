@@ -35,7 +35,7 @@ func (m *Merger) nextLoadTime() int64 {
 // continueLoadTime makes further load times later than those of a table, which may be nil.
 func (m *Merger) continueLoadTime(s *delta.Snapshot) {
 	if s != nil {
-		m.lastLoadMs = max(m.lastLoadMs, txnOf(s, lakeformat.TxnLoadTime))
+		m.lastLoadMs = max(m.lastLoadMs, s.TxnVersion(lakeformat.TxnLoadTime))
 	}
 }
 

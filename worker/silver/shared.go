@@ -112,21 +112,13 @@ const (
 	lostAttempts, longAttempt = 3, time.Second
 )
 
-// txnOf returns the value of a txn, which is a named counter in the Delta log, or -1 if the table has none of that name.
-func txnOf(s *delta.Snapshot, app string) int64 {
-	if version, ok := s.Txn(app); ok {
-		return version
-	}
-	return -1
-}
-
 // isPausedByOther reports whether another Merger has asked for a pause in the loaded version.
 func (m *Merger) isPausedByOther() bool {
 	if !m.isShared() || m.Snap == nil {
 		return false
 	}
-	until := txnOf(m.Snap, pauseApp)
-	if until == m.pausesUntil || until <= txnOf(m.Snap, releaseApp) {
+	until := m.Snap.TxnVersion(pauseApp)
+	if until == m.pausesUntil || until <= m.Snap.TxnVersion(releaseApp) {
 		return false
 	}
 
@@ -157,7 +149,7 @@ func (m *Merger) pauseOthers(ctx context.Context, span time.Duration) error {
 		return nil
 	}
 
-	from := txnOf(m.Snap, pauseApp)
+	from := m.Snap.TxnVersion(pauseApp)
 	until := max(from+1, m.now().Add(span).UnixMilli())
 	outcome := m.commitTxn(ctx, "HOLD WRITERS", pauseApp, from, until)
 	switch {
@@ -178,7 +170,7 @@ func (m *Merger) releaseOthers(ctx context.Context) {
 	}
 
 	m.pausesUntil = 0
-	from := txnOf(m.Delta.Cached(), releaseApp)
+	from := m.Delta.Cached().TxnVersion(releaseApp)
 	if from >= until {
 		return
 	}

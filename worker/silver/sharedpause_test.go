@@ -25,7 +25,7 @@ func TestAPauseIsExtendedOnlyIfTwoMoreAttemptsMayOutlastIt(t *testing.T) {
 		{time.Second, 8 * time.Second}, {3 * time.Second, 8 * time.Second}, {4 * time.Second, 17 * time.Second},
 	} {
 		expect.NoError(t, m.pauseOthersIfLosing(t.Context(), &mergeCall{lost: 1}, step.took))
-		expect.Equal(t, txnOf(m.Delta.Cached(), pauseApp), m.now().Add(step.pause).UnixMilli(), step)
+		expect.Equal(t, m.Delta.Cached().TxnVersion(pauseApp), m.now().Add(step.pause).UnixMilli(), step)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/decimal128"
 
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/sql/internal/numeral"
 	"sluice.io/sluice/internal/sql/vec"
 	"sluice.io/sluice/internal/text/redact"
 )
@@ -119,7 +120,7 @@ func (s *exacts) Result(groups []int32) (*vec.Vec, error) {
 		default:
 			n := w.big()
 			if s.mean {
-				n = halfUp(n.Mul(n, tenTo(t.Scale-s.of.Scale)), big.NewInt(s.n[g]))
+				n = numeral.HalfUp(n.Mul(n, tenTo(t.Scale-s.of.Scale)), big.NewInt(s.n[g]))
 			}
 			if n.CmpAbs(tenTo(t.Precision)) >= 0 {
 				return nil, &GroupError{g, fmt.Errorf("the result has more than the %d digits of a decimal: CAST the values to double or to a "+
@@ -141,12 +142,3 @@ func quotient(w *wide, n int64) float64 {
 }
 
 func tenTo(n int) *big.Int { return decimal128.GetScaleMultiplier(n).BigInt() }
-
-// halfUp divides by a positive number and rounds, a half away from zero.
-func halfUp(x, y *big.Int) *big.Int {
-	q, r := new(big.Int).QuoRem(x, y, new(big.Int))
-	if r.Abs(r).Lsh(r, 1).Cmp(y) >= 0 {
-		q.Add(q, big.NewInt(int64(x.Sign())))
-	}
-	return q
-}

@@ -294,7 +294,7 @@ func decimalOf(text string, t schema.Type) (decimal128.Num, bool) {
 		return decimal128.Num{}, false
 	}
 	x := new(big.Int).Mul(r.Num(), tenTo(t.Scale))
-	return toScale(halfUp(x, r.Denom()), t.Scale, t)
+	return toScale(numeral.HalfUp(x, r.Denom()), t.Scale, t)
 }
 
 func floatAt(v *vec.Vec, i int) float64 {

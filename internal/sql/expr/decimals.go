@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/decimal128"
 
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/sql/internal/numeral"
 	"sluice.io/sluice/internal/sql/vec"
 )
 
@@ -182,7 +183,7 @@ func bigOp(op string, x, y *big.Int, ls, rs, s, exact int) *big.Int {
 		if op != "/" {
 			return x.Quo(x, y)
 		}
-		return halfUp(x, y)
+		return numeral.HalfUp(x, y)
 	}
 
 	x.Mul(x, tenTo(s-ls))
@@ -196,19 +197,10 @@ func bigOp(op string, x, y *big.Int, ls, rs, s, exact int) *big.Int {
 	return x.Rem(x, y)
 }
 
-// halfUp divides and rounds, a half away from zero.
-func halfUp(x, y *big.Int) *big.Int {
-	q, r := new(big.Int).QuoRem(x, y, new(big.Int))
-	if r.Abs(r).Lsh(r, 1).CmpAbs(y) >= 0 {
-		q.Add(q, big.NewInt(int64(x.Sign()*y.Sign())))
-	}
-	return q
-}
-
 // toScale rounds a number of a scale to a decimal type. ok is false if the type has too few digits.
 func toScale(x *big.Int, scale int, t schema.Type) (decimal128.Num, bool) {
 	if scale > t.Scale {
-		x = halfUp(x, tenTo(scale-t.Scale))
+		x = numeral.HalfUp(x, tenTo(scale-t.Scale))
 	} else if scale < t.Scale {
 		x = new(big.Int).Mul(x, tenTo(t.Scale-scale))
 	}

@@ -462,7 +462,6 @@ func (p *parser) clauses(s *Select) (err error) {
 		}
 	}
 
-	s.HavingAt = p.peek().at
 	if p.word("HAVING") {
 		s.Having, err = p.expr()
 		if err != nil {

@@ -237,7 +237,7 @@ type Select struct {
 	Offset   int64
 	Explain  bool // the result is the plan of the query
 	// The positions of clauses that some callers do not support.
-	HavingAt, OrderAt, LimitAt int
+	OrderAt, LimitAt int
 
 	windows    map[string]*Window // those of WINDOW by name, in lower case
 	distinctOn *Window            // numbers the rows for DISTINCT ON, or nil

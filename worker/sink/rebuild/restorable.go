@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -49,8 +48,6 @@ func IsRefusal(err error) bool {
 // Restore is a silver table with the bronze tables from which it would be rebuilt.
 type Restore struct {
 	Table *delta.Snapshot
-	// Root is the directory of the lake in the table's bucket.
-	Root string
 	// Inputs has the topics that the rebuild reads, by the path of their bronze table. Nil stands for all topics of that table.
 	Inputs map[string][]string
 	// Connectors is called only to word a refusal.
@@ -99,9 +96,9 @@ func fedBy(cfg *config.Sink, table *delta.Snapshot, topics []string) []string {
 }
 
 // RestoreAsBuilt returns the Restore of a table from the bronze tables that it has merged.
-func RestoreAsBuilt(table *delta.Snapshot, root string, connectors func() []cluster.Connector) (Restore, error) {
+func RestoreAsBuilt(table *delta.Snapshot, connectors func() []cluster.Connector) (Restore, error) {
 	_, merged, err := silver.MergedVersions(table)
-	r := Restore{Table: table, Root: root, Inputs: map[string][]string{}, Connectors: connectors}
+	r := Restore{Table: table, Inputs: map[string][]string{}, Connectors: connectors}
 	for input := range merged {
 		r.Inputs[input] = nil
 	}
@@ -137,7 +134,7 @@ func (r Restore) CheckFiles(ctx context.Context) error {
 // readableInputs opens the bronze tables that exist, and refuses one that has lost a file.
 func (r Restore) readableInputs(ctx context.Context) (inputs []input, err error) {
 	for _, name := range slices.Sorted(maps.Keys(r.Inputs)) {
-		t, err := r.Recent.Open(ctx, r.Table.Table().Bucket(), path.Join(r.Root, name))
+		t, err := r.Recent.Open(ctx, r.Table.Table().Bucket(), name)
 		if errors.Is(err, delta.ErrNotTable) {
 			continue
 		}

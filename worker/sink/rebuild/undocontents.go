@@ -20,7 +20,6 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
-	"sluice.io/sluice/worker/silver/lifecycle/replace"
 	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/silver/table/progress"
@@ -127,13 +126,13 @@ func (t *Task) restoredProgress(ctx context.Context, old, now *delta.Snapshot) (
 func restoredState(ctx context.Context, old, now *delta.Snapshot, app string) (*mergestate.State, error) {
 	number := int64(-1)
 	if old != nil {
-		number = replace.StateNumber(old, app)
+		number = old.TxnVersion(app)
 	}
 
 	states := mergestate.NewStore(now.Table().Bucket(), now.Table().Path())
 	restored, err := states.Load(ctx, number)
 	if errors.Is(err, objstore.ErrNotFound) {
-		return states.Load(ctx, replace.StateNumber(now, app))
+		return states.Load(ctx, now.TxnVersion(app))
 	}
 	return restored, err
 }

@@ -94,7 +94,7 @@ const quotientDigits = 20
 func (x Number) Div(y Number) Number {
 	a, b, scale := aligned(x, y)
 	scale = max(scale, quotientDigits+max(0, len(new(big.Int).Abs(b).String())-len(new(big.Int).Abs(a).String())))
-	q := halfUp(a.Mul(a, tenTo(scale)), b)
+	q := HalfUp(a.Mul(a, tenTo(scale)), b)
 	for ten := big.NewInt(10); scale > 0 && a.Rem(q, ten).Sign() == 0; scale-- {
 		q.Quo(q, ten)
 	}
@@ -106,7 +106,7 @@ func (x Number) Round(digits int) Number {
 	if digits >= x.Scale {
 		return x
 	}
-	q := halfUp(x.Unscaled, tenTo(x.Scale-digits))
+	q := HalfUp(x.Unscaled, tenTo(x.Scale-digits))
 	return Number{q.Mul(q, tenTo(max(0, -digits))), max(0, digits)}
 }
 
@@ -116,7 +116,8 @@ func (x Number) Floor() Number { return Number{new(big.Int).Div(x.Unscaled, tenT
 // Ceil returns the least integer that is not less than x.
 func (x Number) Ceil() Number { return x.Neg().Floor().Neg() }
 
-func halfUp(x, y *big.Int) *big.Int {
+// HalfUp divides and rounds, a half away from zero.
+func HalfUp(x, y *big.Int) *big.Int {
 	q, r := new(big.Int).QuoRem(x, y, new(big.Int))
 	if r.Abs(r).Lsh(r, 1).CmpAbs(y) >= 0 {
 		q.Add(q, big.NewInt(int64(x.Sign()*y.Sign())))

@@ -36,7 +36,7 @@ func (x Number) PostgresDiv(y Number) Number {
 	}
 	scale := min(max(significantDigits-position*groupDigits, x.Scale, y.Scale), maxScale)
 	a, b, _ := aligned(x, y)
-	return Number{halfUp(a.Mul(a, tenTo(scale)), b), scale}
+	return Number{HalfUp(a.Mul(a, tenTo(scale)), b), scale}
 }
 
 // PostgresSqrt returns the square root with the digits that it has in PostgreSQL. x must not be negative.

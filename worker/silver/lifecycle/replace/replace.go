@@ -65,7 +65,7 @@ func (next Contents) swapFiles(c *delta.Commit) {
 
 func (next Contents) saveState(ctx context.Context, c *delta.Commit) error {
 	t, app := c.Base().Table(), next.Progress.StateID()
-	newest := StateNumber(c.Base(), app)
+	newest := c.Base().TxnVersion(app)
 	saved, err := mergestate.NewStore(t.Bucket(), t.Path()).Save(ctx, newest+1, next.State, func(*mergestate.Tomb) bool { return true },
 		math.MinInt64)
 	if err != nil {
@@ -74,9 +74,4 @@ func (next Contents) saveState(ctx context.Context, c *delta.Commit) error {
 
 	c.Progress(app, newest, saved)
 	return nil
-}
-
-// StateNumber returns the number of a version's state, which the txn app has, or -1.
-func StateNumber(s *delta.Snapshot, app string) int64 {
-	return s.TxnVersion(app)
 }
