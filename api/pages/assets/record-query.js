@@ -50,11 +50,12 @@ function decoded(table) {
 function hasText(/** @type {string} */ text, {key, value, before, after}, /** @type {boolean} */ hasEncoded) {
   const sentKey = sql`CAST(kafka_key AS string)`;
   const shownKey = sql`coalesce(${key}, ${sentKey})`, shownValue = sql`coalesce(${value}, CAST(kafka_value AS string))`;
-  const mayBeEscaped = /[^\w .,:@-]/.test(text);
+  const mayBeEscaped = /[^\w .,:@-]/.test(text), pattern = spellings(text, {inAnyCase: true});
   const matches = (column) =>
-    (mayBeEscaped ? sql`regexp_matches(${column}, ${"(?i)" + spellings(text)})` : sql`contains(lower(${column}), lower(${text}))`);
+    (mayBeEscaped ? sql`regexp_matches(${column}, ${pattern})` : sql`contains(lower(${column}), lower(${text}))`);
   const mayHaveShownValue = /\d/.test(text) && /^[\d\s.+TZ-]+$|[":,[\]{}]/i.test(text);
-  const inKey = mayHaveShownValue || hasEncoded ? matches(shownKey) : sql`CASE WHEN ${matches(sentKey)} THEN ${matches(shownKey)} ELSE FALSE END`;
+  const inKey = mayHaveShownValue || hasEncoded ? matches(shownKey)
+    : sql`CASE WHEN ${matches(sentKey)} THEN ${matches(shownKey)} ELSE FALSE END`;
   const others = [sql`"after"`, sql`"before"`, hasEncoded && shownValue, ...mayHaveShownValue ? [before, after] : []];
   return anyOf(...others.filter(Boolean).map(matches), inKey);
 }

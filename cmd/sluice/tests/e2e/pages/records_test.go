@@ -107,7 +107,7 @@ func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
 		cdctest.Event{Op: "u", Before: `{"id":7,"n":0}`, After: `{"id":7,"n":1}`, LSN: 2}.String())
 	write(0, quote, odd1)
 	write(0, "\x01\xff", "\x01\xfe")
-	write(1, "", cdctest.Event{After: cdctest.ID(3), LSN: 3}.String())
+	write(1, "", cdctest.Event{After: `{"id":3,"who":"M\u00fcller\/\u00d6z"}`, LSN: 3}.String())
 
 	s.put(t, "mixed", map[string]string{"topics": "mixed", "cdc.format": "debezium", "silver.enabled": "false"})
 	s.awaitRows(t, "bronze/mixed", 5)
@@ -128,6 +128,8 @@ func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
 	s.search(t, "text", quote, quote, composite)
 	s.search(t, "text", odd2, composite)
 	s.search(t, "text", "<IMG", quote, composite)
+	s.search(t, "text", "müller/Öz", "none")
+	s.search(t, "text", "MÜLLER/öz", "none")
 	s.search(t, "text", "' OR ''='")
 	s.search(t, "text", "struct")
 	s.search(t, "partition", "1", "none", "id=7")
