@@ -45,3 +45,19 @@ func TestGhostsOfPostgresInAnyBatch(t *testing.T) {
 		}
 	}
 }
+
+// The tombstone of a swept row has the time of its merge, which in a rebuild is long after the Kafka time of a later delete.
+func TestALaterDeleteSupersedesTheTombstoneOfASweptRow(t *testing.T) {
+	t.Parallel()
+
+	x, w := newBench(t, nil), newWire(t)
+	x.merge(w.pg("c", 40, 40, 1, `{"id":1,"a":"swept"}`)...)
+	x.merge(w.event("postgresql", "r", `"snapshot":"last","sequence":"[\"200\",\"200\"]","lsn":200`, `{"id":2}`, "", `{"id":2,"a":"x"}`)...)
+
+	insert := func() []connectors.Change { return w.pg("c", 300, 300, 1, `{"id":1,"a":"deleted"}`) }
+	x.merge(all(insert(), w.pg("d", 400, 400, 1, ""))...)
+	x.reopen(nil)
+
+	x.merge(insert()...)
+	x.wantCurrent(1, `{"a":"x","id":2}`)
+}

@@ -39,7 +39,7 @@ func (m Indexed) LoadTombs(ctx context.Context, x *index.Index, st *mergestate.S
 				continue
 			}
 
-			keyindex.PutTombstone(x, t.Hash, g)
+			keyindex.PutTombstone(x, t.Hash, g, m.Sequenced())
 		}
 
 		return nil

@@ -19,6 +19,7 @@ type Table interface {
 	Files() *table.Files
 	Identity() record.Identity
 	History() bool
+	Sequenced() bool
 	// MergeState returns the state that is valid for Files, and where its segments are.
 	MergeState() (*mergestate.State, *mergestate.Store)
 	// LoadTombs adds the tombstones of st to the memory of x.

@@ -45,6 +45,8 @@ type loading struct {
 	segments map[runs.SourceID]bool
 	expired  int64
 	memoryTables
+	// isSequenced reports whether silver.sequence.by orders the table.
+	isSequenced bool
 }
 
 // memoryTables are the entries in memory, with what is needed to add rows to them.
@@ -92,11 +94,11 @@ func (m *memoryTables) enterCurrent(e index.Entry) {
 }
 
 // PutTombstone adds a tombstone to the index, unless memory has a row of the key or a tombstone that is at least as new.
-func PutTombstone(x *index.Index, h fold.Hash, g index.Tombstone) {
+func PutTombstone(x *index.Index, h fold.Hash, g index.Tombstone, isSequenced bool) {
 	switch e, ok, _ := x.Table.Get(h); {
 	case !ok:
 		x.Insert(x.AddTombstone(h, g))
-	case e.File == index.Dead && g.Supersedes(x.Tombstone(e)):
+	case e.File == index.Dead && g.Supersedes(x.Tombstone(e), isSequenced):
 		x.ReplaceTombstone(e, g)
 	}
 }
@@ -140,7 +142,7 @@ func (k *Index) loadIfDue(ctx context.Context) error {
 
 // startLoad starts the job, and returns the number of entries that it reads.
 func (k *Index) startLoad() int64 {
-	l := &loading{job: &job{task: loadTask}, expired: k.Rows.Expired()}
+	l := &loading{job: &job{task: loadTask}, expired: k.Rows.Expired(), isSequenced: k.opt.Table.Sequenced()}
 	cold, tombstones := k.lake.Count()
 	if k.lake.keyed {
 		l.segments = maps.Clone(k.lake.segments)
@@ -213,7 +215,7 @@ func (l *loading) add(e *runs.Entry) error {
 	}
 	g, err := decodeTombstone(e.Tombstone)
 	if err == nil {
-		PutTombstone(l.rows, e.Hash, g)
+		PutTombstone(l.rows, e.Hash, g, l.isSequenced)
 	}
 	return err
 }
@@ -271,7 +273,7 @@ func (k *Index) takeLoaded(ctx context.Context, l *loading) error {
 	k.Rows.Reserve(k.Rows.Table.Len() + l.rows.Table.Len() + len(hot))
 	l.rows.Table.All(func(e *index.Entry) bool {
 		if e.Gone() {
-			PutTombstone(k.Rows, e.Hash, *l.rows.Tombstone(*e))
+			PutTombstone(k.Rows, e.Hash, *l.rows.Tombstone(*e), l.isSequenced)
 		} else {
 			memory.enterCurrent(*e)
 		}
@@ -290,7 +292,7 @@ func (k *Index) takeLoaded(ctx context.Context, l *loading) error {
 		return k.enterTombstones(ctx, k.segments(), func(runs.SourceID) bool { return false })
 	}
 	for _, t := range hot {
-		PutTombstone(k.Rows, t.hash, t.tomb)
+		PutTombstone(k.Rows, t.hash, t.tomb, l.isSequenced)
 	}
 	k.lake.segments = stillCold
 	return nil

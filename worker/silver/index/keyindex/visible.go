@@ -28,7 +28,7 @@ func (l *lake) Each(h fold.Hash, f func(index.Entry) bool) {
 		if !e.Gone() {
 			hasRow, goOn = true, f(e)
 		} else if !hasRow {
-			if g := l.rows.Tombstone(e); !newest.Gone() || g.Supersedes(&tombstone) {
+			if g := l.rows.Tombstone(e); !newest.Gone() || g.Supersedes(&tombstone, l.table.Sequenced()) {
 				newest, tombstone = e, *g
 			}
 		}
