@@ -52,7 +52,7 @@ func (d *Decoder) control(c *connectors.Change, rec *connectors.Record, embedded
 		// CockroachDB: all changes before this time have been sent
 		c.ControlKind = connectors.Heartbeat
 	case e.has(envOp):
-		return connectors.Poison(connectors.ClassIncomplete, "source is missing")
+		return connectors.Poison(connectors.ClassIncomplete, "source is missing, or names no connector")
 	case e.has(envSource) && (e.has(envAfter) || e.has(envBefore)):
 		return connectors.Poison(connectors.ClassIncomplete, "op is missing")
 	default:
