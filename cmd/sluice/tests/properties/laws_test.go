@@ -190,6 +190,9 @@ var conditions = map[string]func(*sink, *outcome, notice) bool{
 	"column-unknown": func(s *sink, _ *outcome, n notice) bool {
 		return (s.meet("typo") && !s.isAdvised) || (strings.HasSuffix(n.Subject, "late") && !s.hasStored("late"))
 	},
+	"order-as-text": func(s *sink, _ *outcome, n notice) bool {
+		return s.meet("retries-late") && s.mayHaveEitherType(n.Subject) // The text has overtaken the numbers.
+	},
 	"records-unrouted": func(s *sink, _ *outcome, _ notice) bool {
 		return s.source.hasSent(func(c change) bool { return len(s.tablesOf(c)) == 0 })
 	},
