@@ -81,6 +81,7 @@ func TestDeadLettersWithoutBronzeAreRetriedOnce(t *testing.T) {
 
 			s.br.Put(broker.Rec("clicks", 0, "", `{"n":6,"kind":"k2"}`))
 			s.until("table cat "+table+" --columns n", `\b6\n`)
+			s.awaitHealthy("clicks") // Until a restarted task has reported, a query also prints a warning.
 			query := `SELECT n, _kafka_key AS k, _kafka_header_trace AS h FROM "` + filepath.Dir(table) + `".` + filepath.Base(table) +
 				` WHERE n IN (4, 5) ORDER BY n`
 			if got, want := s.page([]string{"sluice", "sql", "-o", "csv", query}), "n,k,h\n4,ann,t-1\n5,ann,t-1\n"; got != want {
