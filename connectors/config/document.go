@@ -69,10 +69,13 @@ func setTwice(key string, line int) error {
 }
 
 // mayReplace reports whether a file's later value of a property may replace its earlier one, as in Kafka Connect. A list of hidden columns
-// may not, because the columns of the earlier list would be readable.
+// may not, because the columns of the earlier list would be readable. Neither may a list of transforms, or of the fields that one hides.
 func mayReplace(key, earlier, later string) bool {
-	return earlier == later || !isKey(key, MaskKey, ExcludeKey, BronzeExcludeKey, "column.exclude.list", "field.exclude.list")
+	mayHide := isKey(key, MaskKey, ExcludeKey, BronzeExcludeKey, "column.exclude.list", "field.exclude.list") || transformList.MatchString(key)
+	return earlier == later || !mayHide
 }
+
+var transformList = regexp.MustCompile(`(^|\.)transforms(\..+\.(fields|exclude|blacklist))?$`)
 
 // FileDocuments is Documents for the text of a file. Its name decides whether lines of "key: value" are YAML or properties. A repeated
 // property in JSON or in properties is refused only if mayReplace forbids it.

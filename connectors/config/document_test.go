@@ -83,7 +83,10 @@ func TestOnlyAFileMayRepeatAProperty(t *testing.T) {
 func TestAFileMayNotReplaceAListOfHiddenColumns(t *testing.T) {
 	t.Parallel()
 
-	for _, key := range []string{MaskKey, ExcludeKey, BronzeExcludeKey, "column.exclude.list", "topic.override.users." + MaskKey} {
+	for _, key := range []string{
+		MaskKey, ExcludeKey, BronzeExcludeKey, "column.exclude.list", "topic.override.users." + MaskKey,
+		"transforms", "transforms.hide.fields", "transforms.hide.exclude",
+	} {
 		for _, form := range []string{"%[1]s=mail\n%[1]s=%[2]s", "%[1]s: mail\n%[1]s: %[2]s", `{"%[1]s": "mail", "%[1]s": "%[2]s"}`} {
 			_, err := FileDocuments("", fmt.Sprintf(form, key, "phone"))
 			expect.Error(t, err, key+" is set twice", form)
