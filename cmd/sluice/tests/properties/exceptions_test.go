@@ -101,10 +101,10 @@ func (s *sink) hasHadSnapshot() bool {
 }
 
 // outlastsAdvice reports whether a notice stays until old versions expire (notices.md), or could only open once a rebuild had undone a
-// filter (cdc-formats.md), or had inferred a type from a record that first came late (types.md).
+// filter (cdc-formats.md), or had inferred or declared a type because of a record that first came late (types.md).
 func (s *sink) outlastsAdvice(n notice) bool {
 	if n.Kind == "value-rescued" {
-		return s.meet("retries-late fresh-load") && !slices.Contains(s.retypedTables, path.Base(n.Table))
+		return s.meet("retries-late misfits") && !slices.Contains(s.retypedTables, path.Base(n.Table))
 	}
 	if n.Kind == "source-table-incomplete" {
 		return s.meet("lifts-filter") && !s.hasHadSnapshot()

@@ -55,6 +55,10 @@ var kept = map[string]struct{ features, history string }{
 		"lakehouse debezium by-topic misfits fresh-load wrong-format retries-late",
 		"a1:put step b1:put a4:misfit b1:misfit",
 	},
+	"text that overtakes retried numbers": {
+		"lakehouse debezium by-topic misfits wrong-format retries-late",
+		"a1:put a2:put step a4:misfit",
+	},
 	"unseen row beside a quiet topic": {
 		"lakehouse debezium one-table older-rows bronze-exclude hides-late",
 		"a1:put b1:put step a8:older",
