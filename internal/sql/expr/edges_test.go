@@ -52,6 +52,11 @@ func TestFunctionsAtTheEdgesOfTheirArguments(t *testing.T) {
 		"regexp_extract('aB', 'a(b)', 'i')":    "aB",
 		"regexp_extract('aB', 'a(b)', 1, 'i')": "B",
 
+		`regexp_matches('x a1', 'a\d')`:              "true",
+		`regexp_matches('x A1', 'a\d', 'i')`:         "true",
+		`regexp_matches('x b1', 'a\d')`:              "false",
+		`regexp_replace('aba aa ', 'a\b', '-', 'g')`: "ab- a- ",
+
 		"hour(" + noon + " + '1 hour')":                              "13",
 		"hour('1 hour'::interval + " + noon + ")":                    "13",
 		noon + " - DATE '2026-01-02' = '12 hours'::interval":         "true",

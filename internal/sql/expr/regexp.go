@@ -120,6 +120,11 @@ func (w watched) ReadRune() (rune, int, error) {
 
 // find returns the positions of the first match at or after from and of its groups, or nil.
 func (p *pattern) find(m *Meter, s string, from int) []int {
+	// Each run of a program has a fixed cost, which is most of the work for a short text.
+	if prefix, _ := p.first.LiteralPrefix(); !strings.Contains(s[from:], prefix) {
+		return nil
+	}
+
 	re := p.first
 	if from > 0 {
 		_, size := utf8.DecodeLastRuneInString(s[:from])
