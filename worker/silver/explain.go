@@ -215,6 +215,7 @@ func (m *Merger) parseKey(texts map[string]string) (h fold.Hash, key []connector
 		typ := schema.Of(schema.String)
 		if k := m.KeyCol(i); k >= 0 {
 			typ = m.Columns.Source[k].Type
+			text = paddedKey(text, m.Columns.Schema.Fields[m.Columns.Source[k].At])
 		}
 
 		v, ok := parseKeyValue(text, typ)

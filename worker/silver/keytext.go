@@ -3,12 +3,24 @@ package silver
 import (
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat/pgcolumn"
 )
+
+// paddedKey adds the spaces with which PostgreSQL fills a char(n), since nobody sees them. A text that ends with a space is meant exactly.
+func paddedKey(text string, f schema.Field) string {
+	column, _ := pgcolumn.Decode(f.Metadata[pgcolumn.MetaKey])
+	if column.Type != pgcolumn.Char || strings.HasSuffix(text, " ") {
+		return text
+	}
+	return fmt.Sprintf("%-*s", column.Length, text)
+}
 
 // parseKeyValue returns the value of a key column from the text that queries print for it.
 func parseKeyValue(text string, t schema.Type) (connectors.Value, bool) {

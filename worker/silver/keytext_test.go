@@ -2,6 +2,7 @@ package silver
 
 import (
 	"bytes"
+	"encoding/json"
 	"math"
 	"strings"
 	"testing"
@@ -9,6 +10,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat/pgcolumn"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
@@ -40,4 +43,16 @@ func TestKeysAreParsedAsTheyArePrinted(t *testing.T) {
 	printed(schema.StructOf(schema.Field{Name: "n", Type: schema.Of(schema.Long)}, schema.Field{Name: "ids", Type: array}),
 		connectors.Nested(schema.Struct, []connectors.Value{connectors.Int(schema.Long, 7), list}))
 	check("a-7", binary, connectors.Bytes("a-7"))
+}
+
+func TestKeyOfAFixedLengthNeedsNoPadding(t *testing.T) {
+	fieldOf := func(typ string) schema.Field {
+		return schema.Field{Metadata: map[string]json.RawMessage{pgcolumn.MetaKey: pgcolumn.Column{Type: typ, Length: 5}.Encode()}}
+	}
+
+	for typed, want := range map[string]string{"äb": "äb   ", "": "     ", "abcde": "abcde", "abcdef": "abcdef", "ab ": "ab "} {
+		expect.Equal(t, paddedKey(typed, fieldOf(pgcolumn.Char)), want)
+		expect.Equal(t, paddedKey(typed, fieldOf(pgcolumn.Varchar)), typed)
+		expect.Equal(t, paddedKey(typed, schema.Field{}), typed)
+	}
 }
