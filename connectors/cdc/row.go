@@ -46,8 +46,12 @@ func isRow(rec *connectors.Record, o Options) bool {
 	if len(keys) > 0 {
 		return n > 0
 	}
+
 	for name, text := range js.Members(key) {
 		n++
+		if strings.Contains(name, `\`) {
+			name, _ = new(js.Reader).Unescape(name)
+		}
 		if asInteger(js.MemberText(value, name)) != asInteger(text) && (column(value, name) != "" || hides(value, name)) {
 			return false
 		}

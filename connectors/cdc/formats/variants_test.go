@@ -22,6 +22,8 @@ func TestVariantsOfOtherTools(t *testing.T) {
 		{"a part of the key in both", "auto", "", `{"A":1,"B":"x"}`, `{"A":1,"N":5}`, `u A=1 B="x" > A=1 N=5`},
 		{"a key that contradicts", "auto", "", `{"A":1,"B":"x"}`, `{"A":2,"N":5}`, "dead"},
 		{"a whole number with a point", "auto", "", `{"A":7.0}`, `{"A":7}`, "u A=7 > A=7"},
+		{"a name with an escape", "auto", "", `{"\u00e9":7}`, `{"\u00e9":7}`, "u é=7 > é=7"},
+		{"an escaped name that contradicts", "auto", "", `{"\u00e9":7}`, `{"\u00e9":8}`, "dead: plain record"},
 		{"a fraction that contradicts", "auto", "", `{"A":7}`, `{"A":7.05}`, "dead: plain record"},
 		{"a member of a union", "auto", "", `{"id":1}`, `{"Placed":{"id":1}}`, `u id=1 > Placed="{\"id\":1}"`},
 		{"an empty schema", "auto", "", `{"id":1}`, `{"schema":{},"payload":{"id":1}}`, `dead: it has no "type"`},
