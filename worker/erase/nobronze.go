@@ -85,7 +85,6 @@ var maskPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // addMasks adds what a table stores in place of the values of an order. Only their hashes are kept, so the search could not compute that.
 func (o *order) addMasks(cfg *config.Sink, column *scrub.Column, values []string) {
-	o.Masks = map[string]string{}
 	for _, value := range values {
 		if mask, ok := cfg.MaskOf(value); ok {
 			o.Masks[scrub.Hash(mask)] = scrub.Hash(value)

@@ -216,5 +216,7 @@ func (sr *search) eventsHaveKeys(ctx context.Context, name otherName) (found boo
 
 // miss notes a part of the lake in which the rows may remain.
 func (sr *search) miss(format string, args ...any) {
-	sr.found.Missed = append(sr.found.Missed, fmt.Sprintf(format, args...))
+	if text := fmt.Sprintf(format, args...); !slices.Contains(sr.found.Missed, text) {
+		sr.found.Missed = append(sr.found.Missed, text)
+	}
 }

@@ -108,7 +108,8 @@ type order struct {
 	Keys []fold.Hash `json:"keys,omitempty"`
 	// Values are the hashes of the values of Receipt.Where, as they were given.
 	Values []string `json:"values,omitempty"`
-	// Masks has, for the hash of each mask that a table without bronze may store, the entry of Values that it stands for.
+	// Masks has, for the hash of each mask that a table without bronze may store, the entry of Values that it stands for. It also has the
+	// short spellings of times.
 	Masks map[string]string `json:"masks,omitempty"`
 	// Derived reports that such a table has made the Values from others, so that they do not identify any record.
 	Derived bool `json:"derived,omitempty"`

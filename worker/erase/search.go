@@ -360,8 +360,12 @@ func (sr *search) takeNamed(r *connectors.Record, changes []connectors.Change) e
 	taken := r.Value == nil && sr.last == place{r.Topic, r.Partition, r.Offset - 1} && sr.lastKey == string(r.Key)
 	var key fold.Hash
 	others := false
+
 	if len(changes) == 0 {
 		key = sr.recordKey(r)
+		if key.IsZero() {
+			key = sr.table.OfText(sr.keyDecoder.Key(sr.dec, r))
+		}
 		if has(sr.keys, key) {
 			taken, sr.keys[key] = true, true
 		}
@@ -377,6 +381,13 @@ func (sr *search) takeNamed(r *connectors.Record, changes []connectors.Change) e
 		h, former := sr.table.Of(c)
 		sr.noteKey(c, h)
 		sr.compareShown(c, h)
+		if h.IsZero() && len(sr.cfg.SilverKeys) > 0 {
+			h = sr.table.OfText(imageOf(c))
+		}
+		if h.IsZero() {
+			h = sr.table.OfText(c.Key)
+		}
+
 		if sr.elsewhere(c) || !has(sr.keys, h) {
 			others = true
 			continue

@@ -34,9 +34,10 @@ func (e *Eraser) RequestWhere(ctx context.Context, s *delta.Snapshot, column str
 		return nil, err
 	}
 
-	o := &order{}
+	o := &order{Masks: map[string]string{}}
 	for _, value := range values {
 		o.Values = append(o.Values, scrub.Hash(value))
+		o.addTime(value)
 	}
 
 	if isDirect(s.Table()) {
@@ -75,6 +76,10 @@ type whereSearch struct {
 	ownHasRows bool
 	// rowsBefore has the number of rows that each silver table had when the search began.
 	rowsBefore map[*delta.Table]int64
+	// converted has the order's value for the ID of each record that seemed to lack it, although its row has it (converted.go).
+	converted map[string]string
+	// unexplained has the IDs of those whose spelling of the value remains unknown.
+	unexplained []string
 }
 
 // searchWhere finds the events of an order by value, and keeps more of them from entering bronze.
@@ -107,17 +112,15 @@ func (j *job) searchWhere(ctx context.Context, sc *scope) (*found, error) {
 		x.readers = append(x.readers, reading{cfg, dec})
 	}
 
-	doubtful, err := x.inBronze(ctx)
+	x.converted = map[string]string{}
+	doubtful, err := x.inTables(ctx)
+	if err == nil && len(x.converted) > 0 {
+		doubtful, err = x.inTables(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if err := x.inDirectRows(ctx); err != nil {
-		return nil, err
-	}
 
-	if err := x.inSilver(ctx); err != nil {
-		return nil, err
-	}
 	if err := x.checkPossible(ctx); err != nil {
 		return nil, err
 	}
@@ -128,6 +131,7 @@ func (j *job) searchWhere(ctx context.Context, sc *scope) (*found, error) {
 	x.noteNotFound()
 	x.missDirect()
 	x.reportMisread()
+	x.reportUnexplained()
 	if len(x.suspects) > 0 {
 		x.miss("%s", x.describeSuspects())
 	}
@@ -168,6 +172,18 @@ func (ws *whereSearch) selected(hashes []string) (given string, ok bool) {
 	return given, ok
 }
 
+// inTables searches the records and the rows. It returns the names that are in doubt.
+func (ws *whereSearch) inTables(ctx context.Context) (doubtful []string, err error) {
+	doubtful, err = ws.inBronze(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := ws.inDirectRows(ctx); err != nil {
+		return nil, err
+	}
+	return doubtful, ws.inSilver(ctx)
+}
+
 // inBronze searches all records, and again if that has shown further names, tables or values. It returns the names that are in doubt.
 func (ws *whereSearch) inBronze(ctx context.Context) (doubtful []string, err error) {
 	for first, values := true, 0; ; first = false {
@@ -181,6 +197,7 @@ func (ws *whereSearch) inBronze(ctx context.Context) (doubtful []string, err err
 		ws.selection.Column, values = ws.column, len(ws.given)
 		ws.trial = trial{}
 		ws.suspects = nil
+		ws.unexplained = nil
 		ws.rebuild = map[string]bool{}
 		ws.found.Records, ws.found.Shared = bronze.Records{}, bronze.Records{}
 		clear(ws.searched)
@@ -223,6 +240,7 @@ func (ws *whereSearch) take(r *connectors.Record, wasDecoded bool) error {
 
 	indexes := ws.selectChanges(r, changes)
 	if len(changes) > 0 && len(indexes) == 0 {
+		ws.learnConverted(r, changes)
 		return ws.checkUnselected(r)
 	}
 	isShared := len(indexes) < len(changes)
@@ -275,12 +293,13 @@ func (ws *whereSearch) selectChanges(r *connectors.Record, changes []connectors.
 		ws.note(c)
 		hashes := ws.column.HashesIn(imageOf(c))
 		if given, ok := ws.selected(ws.column.HashesIn(imageOf(&transformed[i]))); ok && !ws.selection.Selects(hashes, 0) {
-			if len(hashes) != 1 {
+			hash, isSole := ws.column.SoleHashIn(imageOf(c))
+			if !isSole {
 				ws.refuse(fmt.Errorf("%s is not a field of the records, but is made by the connector %s; nothing was erased. Select the events "+
 					"by the field from which it is made", ws.receipt.Where, ws.cfg.Name))
 				continue
 			}
-			ws.learn(hashes[0], given)
+			ws.learn(hash, given)
 		}
 
 		_, inAfter := ws.selected(ws.column.HashesIn(c.After))
@@ -313,9 +332,9 @@ func (ws *whereSearch) follow(n int, r *connectors.Record, changes []connectors.
 	lists := func(names []string) bool { return slices.ContainsFunc(names, ws.column.Covers) }
 	for _, i := range indexes {
 		hashes := ws.column.HashesIn(imageOf(&rows[i]))
-		if len(hashes) == 1 && lists(hiding.ListsOf(reader.cfg).Masked) {
+		if mask, isSole := ws.column.SoleHashIn(imageOf(&rows[i])); isSole && lists(hiding.ListsOf(reader.cfg).Masked) {
 			given, _ := ws.selected(ws.column.HashesIn(imageOf(&changes[i])))
-			ws.learn(hashes[0], given)
+			ws.learn(mask, given)
 		}
 		isStored := admin.HasColumn(t.Cached(), &ws.column) && !lists(hiding.ListsOf(reader.cfg).Excluded)
 		if isShared && rows[i].Kind == connectors.RowChange && !(isStored && ws.selection.Selects(hashes, 0)) {
@@ -334,14 +353,18 @@ func (ws *whereSearch) inSilver(ctx context.Context) error {
 		}
 
 		found := false
-		err = admin.EachOriginWith(ctx, s, &ws.column, func(_ admin.Origin, hashes []string) {
-			_, ok := ws.selected(hashes)
-			ws.ownHasRows = ws.ownHasRows || (ok && t == ws.own)
+		err = admin.EachOriginWith(ctx, s, &ws.column, func(o admin.Origin, hashes []string) {
+			given, ok := ws.selected(hashes)
 			found = found || ok
+			if ok && t == ws.own {
+				ws.ownHasRows = true
+				ws.noteConverted(o.Event, given)
+			}
 		})
 		if err != nil {
 			return err
 		}
+
 		if ws.sc.hasExpiredBronze() && !found && t != ws.own && !isDirect(t) {
 			ws.miss("%s, in which no row has the values, and whose events have partly expired: if it stores the column in another form, repeat "+
 				"the erasure there", t.Path())

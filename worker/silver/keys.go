@@ -2,10 +2,15 @@ package silver
 
 import (
 	"context"
+	"slices"
 
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/index/keyhash"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/gather"
+	"sluice.io/sluice/worker/silver/table/known"
 )
 
 // Keys tells which row of a table a change or a user means. Its hashes have no salt, even if the table's have. It is not safe for
@@ -44,4 +49,33 @@ func (k *Keys) Columns() []string { return k.m.Keys }
 func (k *Keys) Parse(key map[string]string) (fold.Hash, error) {
 	h, _, err := k.m.parseKey(key)
 	return h, err
+}
+
+// OfText returns the hash of the key that prints like the key columns of a row, or the zero Hash. A table of integers refuses an event with
+// the key "7", but a rebuild with text as its key would take that for the row 7.
+func (k *Keys) OfText(row connectors.Row) fold.Hash {
+	if row.IsZero() {
+		return fold.Hash{}
+	}
+
+	texts := map[string]string{}
+	for _, name := range k.m.Keys {
+		i := spelling.Index(row.Shape.Names, name)
+		if i < 0 || row.Values[i].State != connectors.Present {
+			return fold.Hash{}
+		}
+		texts[name] = keyText(row.Values[i])
+	}
+
+	h, key, err := k.m.parseKey(texts)
+	printsAlike := func(v connectors.Value, name string) bool { return keyText(v) == texts[name] } // "007" is another key than 7.
+	if err != nil || !slices.EqualFunc(key, k.m.Keys, printsAlike) {
+		return fold.Hash{}
+	}
+	return h
+}
+
+func keyText(v connectors.Value) string {
+	text, _ := known.KeyConvert(v, schema.Of(schema.String))
+	return text.Str
 }

@@ -56,9 +56,17 @@ func Mentions(rec *connectors.Record) (values []string) {
 
 // MemberValues returns the values of all members with one of some names in a text, which may be damaged JSON.
 func MemberValues(text string, names ...string) (values []string) {
+	for _, value := range membersJSON(text, names) {
+		values = append(values, textOfJSON(value))
+	}
+	return values
+}
+
+// membersJSON is like MemberValues, but leaves the values as JSON.
+func membersJSON(text string, names []string) (values []string) {
 	for _, member := range scalarMember.FindAllStringSubmatch(text, -1) {
 		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, member[1]) }) {
-			values = append(values, textOfJSON(member[2]))
+			values = append(values, member[2])
 		}
 	}
 	return values

@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/text/jsontext"
 )
 
@@ -46,67 +44,6 @@ func (s *Selection) LastMs() int64 {
 	return slices.Max(append(slices.Collect(maps.Values(s.UntilMs)), -1))
 }
 
-// HashesOfJSON returns the hashes of the values that the JSON of a row's column has at the place of c. An array counts as its elements.
-func (c *Column) HashesOfJSON(name string, siblings []string, value string) (hashes []string) {
-	for _, p := range c.paths() {
-		hashes = p.appendHashes(hashes, name, siblings, value)
-	}
-	return hashes
-}
-
-func (p path) appendHashes(hashes []string, name string, siblings []string, value string) []string {
-	if p.covers(name, siblings) && len(name) == len(p.text) {
-		elements := []part{{end: len(value)}}
-		if strings.HasPrefix(value, "[") {
-			elements, _ = partsOf(value)
-		}
-		for _, e := range elements {
-			if text := value[e.start:e.end]; text != null {
-				hashes = append(hashes, hashOfJSON(text))
-			}
-		}
-	} else if rest, ok := p.below(name, siblings); ok {
-		editMembers(value, func(inner, member string) string {
-			hashes = rest.appendHashes(hashes, inner, nil, member)
-			return member
-		})
-	}
-
-	return hashes
-}
-
-func hashOfJSON(value string) string { return Hash(textOfJSON(value)) }
-
-func textOfJSON(value string) string {
-	if len(value) >= 2 && value[0] == '"' {
-		return jsontext.Unquote(value)
-	}
-	return value
-}
-
-// HashesOfValue is like HashesOfJSON for a decoded value.
-func (c *Column) HashesOfValue(name string, siblings []string, t schema.Type, v connectors.Value) []string {
-	if v.State != connectors.Present || !c.Touches(name, siblings) {
-		return nil
-	}
-	return c.HashesOfJSON(name, siblings, string(columnar.AppendTypedJSON(nil, v, t)))
-}
-
-// HashesIn returns the hashes of the values that a row, which may be zero, has in the column.
-func (c *Column) HashesIn(row connectors.Row) (hashes []string) {
-	if row.IsZero() {
-		return nil
-	}
-	for i, name := range row.Shape.Names {
-		hashes = append(hashes, c.HashesOfValue(name, row.Shape.Names, typeAt(row, i), row.Values[i])...)
-	}
-
-	for _, x := range row.Rescued() {
-		hashes = append(hashes, c.HashesOfValue(row.Shape.Names[x.Column], row.Shape.Names, schema.Type{}, connectors.Text(x.Text))...)
-	}
-	return hashes
-}
-
 // Selects reports whether one of some hashes is selected at a time.
 func (s *Selection) Selects(hashes []string, ms int64) bool {
 	return slices.ContainsFunc(hashes, func(hash string) bool {
@@ -132,11 +69,8 @@ func (s *Selection) SelectsChange(c connectors.Change) bool {
 var scalarMember = regexp.MustCompile(`"((?:[^"\\]|\\.)*)"\s*:\s*("(?:[^"\\]|\\.)*"|[\w.+-]+)`)
 
 // HashesInText returns the hashes of the values of all members in a text that have the column's last name.
-func (c *Column) HashesInText(text string) (hashes []string) {
-	for _, value := range MemberValues(text, c.lastNames()...) {
-		hashes = append(hashes, Hash(value))
-	}
-	return hashes
+func (c *Column) HashesInText(text string) []string {
+	return hashesOf(membersJSON(text, c.lastNames()))
 }
 
 // WithoutEvents returns a record without the selected events: rec itself if it has none, and nil if it has no others. Otherwise it is like
