@@ -101,10 +101,10 @@ func (s *sink) hasHadSnapshot() bool {
 }
 
 // outlastsAdvice reports whether a notice stays until old versions expire (notices.md), or could only open once a rebuild had undone a
-// filter (cdc-formats.md), or had inferred or declared a type because of a record that first came late (types.md).
+// filter (cdc-formats.md), or had given a column with numbers and texts the other type (types.md).
 func (s *sink) outlastsAdvice(n notice) bool {
 	if n.Kind == "value-rescued" {
-		return s.meet("retries-late misfits") && !slices.Contains(s.retypedTables, path.Base(n.Table))
+		return s.meet("misfits") && !slices.Contains(s.retypedTables, path.Base(n.Table))
 	}
 	if n.Kind == "source-table-incomplete" {
 		return s.meet("lifts-filter") && !s.hasHadSnapshot()
@@ -120,6 +120,9 @@ func (s *sink) mayHaveEitherType(column string) bool {
 // dependsOnRoad reports whether a kind of notice is about such a column, or about old versions, which a fresh load does not have. Others
 // depend on the order in which partitions are read.
 func (s *sink) dependsOnRoad(kind string) bool {
+	if kind == "dead-letters" && s.meet("as-lakehouse") && s.hasHadSnapshot() { // It resolves only a LakehouseSink's (iceberg-sink.md).
+		return true
+	}
 	if (kind == "dead-letters" && s.meet(cannotRouteDeletes)) || (kind == "schema-changed" && s.meet(seemsToDropColumn)) {
 		return true
 	}
