@@ -2,6 +2,8 @@ package protobuf
 
 import (
 	"context"
+	"encoding/base64"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -60,6 +62,11 @@ func parse(text string, imports map[string]string) (*file, error) {
 		if !ok {
 			return protocompile.SearchResult{}, fmt.Errorf("%s is not among the references of the schema", name)
 		}
+		if compiled, isCompiled := descriptorIn(text); isCompiled {
+			compiled.Name = &name
+			return protocompile.SearchResult{Proto: compiled}, checkCompiled(compiled)
+		}
+
 		parsed, err := f.load(name, text)
 		return protocompile.SearchResult{ParseResult: parsed}, err
 	}
@@ -71,6 +78,21 @@ func parse(text string, imports map[string]string) (*file, error) {
 	}
 	f.FileDescriptor = out[0]
 	return f, nil
+}
+
+// descriptorIn decodes a schema that is a descriptor in Base64. Confluent's Python client registers those, and Apicurio returns them.
+func descriptorIn(text string) (d *descriptorpb.FileDescriptorProto, ok bool) {
+	raw, err := base64.StdEncoding.DecodeString(text)
+	d = &descriptorpb.FileDescriptorProto{}
+	return d, err == nil && len(raw) > 0 && proto.Unmarshal(raw, d) == nil
+}
+
+// checkCompiled refuses a descriptor that may have tags or parameters, which load reads only from text.
+func checkCompiled(d *descriptorpb.FileDescriptorProto) error {
+	if slices.Contains(d.Dependency, "confluent/meta.proto") {
+		return errors.New("it is a compiled descriptor that imports confluent/meta.proto: register the text of the .proto file instead")
+	}
+	return nil
 }
 
 // load parses one file and takes its custom options out. Registries accept options that no import defines, and

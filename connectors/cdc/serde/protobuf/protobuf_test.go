@@ -1,12 +1,16 @@
 package protobuf
 
 import (
+	"encoding/base64"
 	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 const everything = `syntax = "proto3"; package shop;
@@ -78,6 +82,27 @@ func TestValues(t *testing.T) {
 
 // Messages are identified by indexes, in the two forms that clients write, or by Apicurio's name. A record that
 // identifies none is an error.
+func TestSchemaMayBeACompiledDescriptor(t *testing.T) {
+	t.Parallel()
+
+	compiled := func(text string, imports map[string]string) string {
+		d := protodesc.ToFileDescriptorProto(expect.Must(parse(text, imports)).FileDescriptor)
+		d.Name = new("shop/other.proto")
+		return base64.StdEncoding.EncodeToString(expect.Must(proto.Marshal(d)))
+	}
+
+	const part = `syntax = "proto3"; message Part { string a = 1; }`
+	const row = `syntax = "proto3"; import "part.proto"; import "google/protobuf/timestamp.proto";
+		message Row { int32 id = 1; Part part = 2; google.protobuf.Timestamp at = 3; }`
+
+	p := expect.Must(Compile(compiled(row, map[string]string{"part.proto": part}), map[string]string{"part.proto": compiled(part, nil)}, ""))
+	got := expect.Must(p.Append(nil, []byte("\x08\x07\x12\x03\x0a\x01z\x1a\x02\x08\x02")))
+	expect.Equal(t, string(got), `{"id":7,"part":{"a":"z"},"at":2000000}`)
+
+	_, err := Compile(compiled(everything, nil), nil, "")
+	expect.Error(t, err, "register the text")
+}
+
 func TestMessage(t *testing.T) {
 	t.Parallel()
 	text := `syntax = "proto3"; message A {} message B { message C {} message D {} message A {} }`
