@@ -21,8 +21,8 @@ const (
 	// the first failed attempt, the longest pause between two attempts, and the last attempt.
 	stalledAfter = 55 * time.Second
 	// repairAgainAfter is added after a partition is detached. The fix for that restarts the source, which may interrupt the repair of the
-	// parent. The next attempt follows after this pause.
-	repairAgainAfter = 10 * time.Second
+	// parent. That attempt may have held its cut for five seconds, so verify.time.percent puts off the next one for about this long.
+	repairAgainAfter = 35 * time.Second
 )
 
 type health struct {
