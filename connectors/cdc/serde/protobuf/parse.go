@@ -63,8 +63,7 @@ func parse(text string, imports map[string]string) (*file, error) {
 			return protocompile.SearchResult{}, fmt.Errorf("%s is not among the references of the schema", name)
 		}
 		if compiled, isCompiled := descriptorIn(text); isCompiled {
-			compiled.Name = &name
-			return protocompile.SearchResult{Proto: compiled}, checkCompiled(compiled)
+			return protocompile.SearchResult{Proto: compiled}, prepareCompiled(name, compiled)
 		}
 
 		parsed, err := f.load(name, text)
@@ -87,12 +86,19 @@ func descriptorIn(text string) (d *descriptorpb.FileDescriptorProto, ok bool) {
 	return d, err == nil && len(raw) > 0 && proto.Unmarshal(raw, d) == nil
 }
 
-// checkCompiled refuses a descriptor that may have tags or parameters, which load reads only from text.
-func checkCompiled(d *descriptorpb.FileDescriptorProto) error {
+// prepareCompiled is load for a descriptor. It refuses one that may have tags or parameters, which are read only from text.
+func prepareCompiled(name string, d *descriptorpb.FileDescriptorProto) error {
 	if slices.Contains(d.Dependency, "confluent/meta.proto") {
 		return errors.New("it is a compiled descriptor that imports confluent/meta.proto: register the text of the .proto file instead")
 	}
-	return nil
+
+	d.Name = &name
+	return walk.DescriptorProtos(d, func(_ protoreflect.FullName, part proto.Message) error {
+		if field, ok := part.(*descriptorpb.FieldDescriptorProto); ok && field.Extendee == nil {
+			field.JsonName = field.Name // Generated code omits these, and the compiler would take all of them for the same.
+		}
+		return nil
+	})
 }
 
 // load parses one file and takes its custom options out. Registries accept options that no import defines, and

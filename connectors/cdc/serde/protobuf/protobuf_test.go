@@ -88,6 +88,9 @@ func TestSchemaMayBeACompiledDescriptor(t *testing.T) {
 	compiled := func(text string, imports map[string]string) string {
 		d := protodesc.ToFileDescriptorProto(expect.Must(parse(text, imports)).FileDescriptor)
 		d.Name = new("shop/other.proto")
+		for _, field := range d.MessageType[0].Field {
+			field.JsonName = nil
+		}
 		return base64.StdEncoding.EncodeToString(expect.Must(proto.Marshal(d)))
 	}
 
