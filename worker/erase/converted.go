@@ -1,7 +1,9 @@
 package erase
 
 import (
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors"
@@ -23,7 +25,14 @@ func (o *order) addTime(value string) {
 }
 
 // noteConverted notes the event of a row that has one of the order's values, unless the search has selected its record.
-func (ws *whereSearch) noteConverted(eventID, given string) {
+//
+// No row shows a spelling that merges convert. If one does, it is another value, which a former transform has replaced in some rows.
+func (ws *whereSearch) noteConverted(eventID, given string, hashes []string) {
+	if slices.ContainsFunc(hashes, func(hash string) bool { return ws.spellings[hash] }) {
+		ws.refuse(fmt.Errorf("the events of some selected rows have another value in %s, which other rows show, such as that of %s; nothing "+
+			"was erased. Select the events by the value that they have in bronze", ws.receipt.Where, eventID))
+	}
+
 	topic, partition, offset, ok := record.ParseEventID(eventID)
 	if ok && !ws.found.Records.Has(topic, partition, offset) && !ws.found.Shared.Has(topic, partition, offset) {
 		ws.converted[strings.Clone(eventID)] = given
@@ -38,6 +47,7 @@ func (ws *whereSearch) learnConverted(r *connectors.Record, changes []connectors
 
 	hash, isSole := ws.column.SoleHashIn(imageOf(&changes[0]))
 	if isSole && len(changes) == 1 {
+		ws.spellings[hash] = true
 		ws.learn(hash, ws.converted[r.EventID()])
 	} else if len(ws.unexplained) < maxSuspects {
 		ws.unexplained = append(ws.unexplained, r.EventID())

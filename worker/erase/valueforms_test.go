@@ -52,6 +52,20 @@ func TestAnErasureByValueNamesARecordWhoseSpellingItCannotLearn(t *testing.T) {
 	})
 }
 
+func TestAnErasureByValueTakesNoOtherValueForASpelling(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "cdc.format=append", "transforms=m", "transforms.m.type=MaskField$Value", "transforms.m.fields=user",
+			"transforms.m.replacement=guest")
+		w.send(plain(`{"n":1,"user":"ann"}`))
+		w.remove("a")
+		w.sink("a", "cdc.format=append")
+		w.send(plain(`{"n":2,"user":"ann"}`))
+
+		w.wantProblem(w.requestWhere("silver/db", "user", "guest"), Refused, "other rows show")
+		w.wantRows("silver/db", "n", "1", "2")
+	})
+}
+
 func TestDeadLetterWhoseKeyHasAnotherTypeIsErased(t *testing.T) {
 	row := func(id, name string) connectors.Record {
 		r := plain(fmt.Sprintf(`{"id":%s,"name":%q}`, id, name))

@@ -78,7 +78,8 @@ type whereSearch struct {
 	rowsBefore map[*delta.Table]int64
 	// converted has the order's value for the ID of each record that seemed to lack it, although its row has it (converted.go).
 	converted map[string]string
-	// unexplained has the IDs of those whose spelling of the value remains unknown.
+	// spellings has the hashes that were learned from those, and unexplained the IDs of those whose spelling remains unknown.
+	spellings   map[string]bool
 	unexplained []string
 }
 
@@ -113,6 +114,7 @@ func (j *job) searchWhere(ctx context.Context, sc *scope) (*found, error) {
 	}
 
 	x.converted = map[string]string{}
+	x.spellings = map[string]bool{}
 	doubtful, err := x.inTables(ctx)
 	if err == nil && len(x.converted) > 0 {
 		doubtful, err = x.inTables(ctx)
@@ -358,7 +360,7 @@ func (ws *whereSearch) inSilver(ctx context.Context) error {
 			found = found || ok
 			if ok && t == ws.own {
 				ws.ownHasRows = true
-				ws.noteConverted(o.Event, given)
+				ws.noteConverted(o.Event, given, hashes)
 			}
 		})
 		if err != nil {
