@@ -222,7 +222,7 @@ func TestRetryRestoresNoRowWhoseTombstonePrecededTheFirstRow(t *testing.T) {
 	t.Parallel()
 	b := broker.Start(t)
 	n := startNode(t, b.Servers(), nil)
-	c := newLetterCase(n, b, "t", "silver.filter", "int(after.v) > 0")
+	c := newLetterCase(n, b, "t", "silver.filter", "int(after.v) > 0", "silver.rebuild.automatic", "false") // It could overtake the retry.
 	b.Put(c.event("c", 1, "a", true), c.event("c", 2, "b", true), broker.Rec("t", 0, idKey(1), ""), c.event("c", 3, "3", true))
 	c.awaitRows("silver/t", `[{"v":"3"}]`)
 	n.until(c.own+"/letters", `{"open":2,`)

@@ -41,7 +41,6 @@ var kept = map[string]struct{ features, history string }{
 	"retry under an exclusion":            {"lakehouse rows by-topic bronze-exclude fresh-load avro forgets-converter", "a1:put a2:put step"},
 	"schema of the wrong registry":        {"lakehouse debezium one-table fresh-load avro wrong-registry", "a1:put b1:put step"},
 	"snapshot after a transform's letter": {"tabular debezium-schemas one-table older-rows junk as-lakehouse", "a1:put b1:junk a8:older"},
-	"type that a rebuild infers":          {"tabular rows by-pattern misfits fresh-load", "a1:put a2:put a2:misfit b1:misfit a2:misfit a3:misfit"},
 	"retry without a restart":             {"lakehouse rows by-topic avro late-schema", "a1:put a1:put a1:put a2:put step"},
 	"retry that a transform drops":        {"lakehouse events one-table predicate avro late-schema", "a1:put a2:put b1:put b1:put step"},
 	"retry after a soft delete":           {"lakehouse rows by-topic soft avro erases late-schema retries-late", "a1:put step a1:delete"},
@@ -56,6 +55,10 @@ var kept = map[string]struct{ features, history string }{
 	"misfit before a retried row": {
 		"lakehouse debezium by-topic misfits fresh-load wrong-format retries-late",
 		"a1:put step b1:put a4:misfit b1:misfit",
+	},
+	"type that a rebuild infers": {
+		"tabular rows by-pattern misfits fresh-load",
+		"a1:put a2:put a2:misfit b1:misfit a2:misfit a3:misfit",
 	},
 	"text that overtakes retried numbers": {
 		"lakehouse debezium by-topic misfits wrong-format retries-late",
