@@ -68,8 +68,12 @@ func (k *Keys) OfText(row connectors.Row) fold.Hash {
 	}
 
 	h, key, err := k.m.parseKey(texts)
+	if err != nil {
+		return fold.Hash{}
+	}
+
 	printsAlike := func(v connectors.Value, name string) bool { return keyText(v) == texts[name] } // "007" is another key than 7.
-	if err != nil || !slices.EqualFunc(key, k.m.Keys, printsAlike) {
+	if !slices.EqualFunc(key, k.m.Keys, printsAlike) {
 		return fold.Hash{}
 	}
 	return h

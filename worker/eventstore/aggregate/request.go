@@ -208,7 +208,9 @@ func (p *Partition) request(ctx context.Context, q *ask.Request, key string) (*r
 	}
 
 	if p.o.Place != nil && q.Writes() && len(q.Together) == 0 { // the sender may have another configuration
-		if at, err := p.o.Place(q.Type, q.ID); err != nil || at != p.o.Partition {
+		at, err := p.o.Place(q.Type, q.ID)
+		isHere := err == nil && at == p.o.Partition
+		if !isHere {
 			return nil, ask.Faultf(ask.Unavailable, "%s %s does not belong in partition %d of event store %s according to the configuration on "+
 				"the node that owns the partition; nothing was written: send the request again", q.Type, q.ID, p.o.Partition, p.o.Store)
 		}
