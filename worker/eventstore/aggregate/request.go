@@ -78,6 +78,11 @@ func (p *Partition) moved() error {
 		p.o.Partition, p.o.Store)
 }
 
+func (p *Partition) misplaced(q *ask.Request) error {
+	return ask.Faultf(ask.Unavailable, "%s %s does not belong in partition %d of event store %s according to the configuration on "+
+		"the node that owns the partition; nothing was written: send the request again", q.Type, q.ID, p.o.Partition, p.o.Store)
+}
+
 func (p *Partition) full() error {
 	return ask.Faultf(ask.Unavailable, "%d requests are already waiting for partition %d of event store %s; nothing was written: send the "+
 		"request again later",
@@ -209,10 +214,11 @@ func (p *Partition) request(ctx context.Context, q *ask.Request, key string) (*r
 
 	if p.o.Place != nil && q.Writes() && len(q.Together) == 0 { // the sender may have another configuration
 		at, err := p.o.Place(q.Type, q.ID)
-		isHere := err == nil && at == p.o.Partition
-		if !isHere {
-			return nil, ask.Faultf(ask.Unavailable, "%s %s does not belong in partition %d of event store %s according to the configuration on "+
-				"the node that owns the partition; nothing was written: send the request again", q.Type, q.ID, p.o.Partition, p.o.Store)
+		if err != nil {
+			return nil, p.misplaced(q)
+		}
+		if at != p.o.Partition {
+			return nil, p.misplaced(q)
 		}
 	}
 
