@@ -29,13 +29,17 @@ func TestReaderStopsAtItsLimit(t *testing.T) {
 				}
 			}
 
+			// A new Reader has no limit, so a full budget keeps it from fetching until it has one.
+			c.budget.Add(c.budget.Limit())
+			r := c.Read(topicOf(t), 0, 0, "")
+			defer r.Close()
+			r.SetLimit(4)
+
 			held := int64(0)
 			if crowded {
 				held = c.budget.Limit() / 2
-				c.budget.Add(held)
 			}
-			r := c.Read(topicOf(t), 0, 0, "")
-			defer r.Close()
+			c.budget.Add(held - c.budget.Limit())
 
 			next := int64(0)
 			for _, limit := range []int64{4, 6, 12} {
