@@ -263,14 +263,33 @@ func (sc *scope) takeBack(ctx context.Context, n class.Node, named *plan, to api
 	undo := restorepoint.Undo{RequestedMs: time.Now().UnixMilli(), HasBegun: true, Late: u.late}
 
 	// This comes last, since a task that starts with the rebuild's properties must still keep them from the tables.
-	return answer, sc.edit(ctx, func(_ *restorepoint.Status, r *restorepoint.Record) error {
+	err = sc.edit(ctx, func(planned *restorepoint.Status, r *restorepoint.Record) error {
+		if awaitsLatecomers && r.Rebuild != nil && r.Open.HasChangedTables() && !planned.Open.HasChangedTables() {
+			return errPlanOutdated
+		}
+
 		r.DropRebuild(rebuild.RequestedMs)
 		if awaitsLatecomers {
 			r.Undo = undo
 		}
 		return nil
 	})
+	if !errors.Is(err, errPlanOutdated) {
+		return answer, err
+	}
+
+	sc, err = named.readScope(ctx)
+	if err != nil {
+		return apitypes.RebuildAnswer{}, err
+	}
+	if sc.unfinished() == nil { // Another request was faster.
+		return answer, nil
+	}
+	return sc.takeBack(ctx, n, named, to)
 }
+
+// errPlanOutdated means that a writer has marked the first table as changed while a cancellation was being stored.
+var errPlanOutdated = errors.New("a table has changed since the cancellation was planned")
 
 func applyPatch(ctx context.Context, to apitypes.Configurer, connector string, patch apitypes.ConfigPatch) error {
 	if err := to.Validate(ctx, connector, patch); err != nil {

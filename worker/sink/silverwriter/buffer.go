@@ -40,6 +40,8 @@ type buffer struct {
 	touched []*part
 	// dropped has the routes of which a filter has dropped a change.
 	dropped map[route]bool
+	// hasDroppedTable reports whether the table of such a route does not exist.
+	hasDroppedTable bool
 }
 
 // route is what decides the table of a change.
@@ -133,6 +135,7 @@ func (b *buffer) reportsDrop(c *connectors.Change) bool {
 	w := b.writer
 	path := layout.Of(w.opts.Config, w.opts.Topic).TableOf(c)
 	exists := w.layout(path) != nil || slices.Contains(w.opts.Existing(), path)
+	b.hasDroppedTable = b.hasDroppedTable || !exists
 	return exists && b.partOf(c) != nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/table/progress"
+	"sluice.io/sluice/worker/sink/rebuild/deferral"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -31,6 +32,8 @@ const (
 type delivery struct {
 	writer *Writer
 	loads  []*load // sorted by path
+	// hasDroppedTable is that of any buffer.
+	hasDroppedTable bool
 }
 
 // load is what a chunk has for one table.
@@ -53,9 +56,11 @@ type load struct {
 
 // Encode implements bronze.Output. ends has the offset at which each buffer ends.
 func (w *Writer) Encode(ctx context.Context, buffers []bronze.OutputBuffer, ends []int64) (bronze.Delivery, error) {
+	d := &delivery{writer: w}
 	loads := map[string]*load{}
 	for i, output := range buffers {
 		b := output.(*buffer)
+		d.hasDroppedTable = d.hasDroppedTable || b.hasDroppedTable
 		b.bytes = 0 // from now on, only the packs count
 		for path, p := range b.parts {
 			if loads[path] == nil {
@@ -72,7 +77,6 @@ func (w *Writer) Encode(ctx context.Context, buffers []bronze.OutputBuffer, ends
 		b.touched = nil
 	}
 
-	d := &delivery{writer: w}
 	for _, path := range slices.Sorted(maps.Keys(loads)) {
 		l := loads[path]
 		encoded, err := silver.Encode(ctx, l.encoders)
@@ -157,6 +161,10 @@ func (d *delivery) Commit(ctx context.Context) (receipt bronze.Receipt, err erro
 		}
 	}
 
+	if err := d.noteDroppedTables(ctx); err != nil {
+		return receipt, err
+	}
+
 	for _, l := range d.loads {
 		receipt.Bytes += l.written
 
@@ -173,6 +181,20 @@ func (d *delivery) Commit(ctx context.Context) (receipt bronze.Receipt, err erro
 		}
 	}
 	return receipt, nil
+}
+
+// noteDroppedTables precedes the commit of the offsets. It tells an unfinished rebuild if the filter or the retention has dropped all
+// events of a new table.
+func (d *delivery) noteDroppedTables(ctx context.Context) error {
+	if !d.hasDroppedTable && !slices.ContainsFunc(d.loads, func(l *load) bool { return !l.exists }) {
+		return nil
+	}
+
+	err := d.writer.opts.Deferred.NoteDroppedTable(ctx)
+	if errors.Is(err, deferral.ErrEnded) {
+		return d.refuse()
+	}
+	return err
 }
 
 // refuse returns bronze.ErrReseek. A rebuild or an undo changes many tables, so it also forgets the layouts of those that this delivery has

@@ -12,6 +12,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
 )
 
 // excursion is a change of the properties of a topic with several tables, and the way back. All rows must then be as they were sent.
@@ -56,35 +58,102 @@ func runExcursion(t *testing.T, port int, seed uint64) {
 		withFiles:         e.arrival == "file",
 	}
 
+	s := &siblings{}
+	for _, i := range r.Perm(len(rowChanges))[:1+r.IntN(2)] {
+		s.changes = append(s.changes, rowChanges[i])
+	}
+
 	inCluster(t, port, seed, options, func(c *simCluster) {
-		s := &siblings{application: &application{simCluster: c, producer: c.newProducer(), choices: r}}
-		defer s.producer.Close()
-
-		for _, i := range r.Perm(len(rowChanges))[:1+r.IntN(2)] {
-			s.changes = append(s.changes, rowChanges[i])
-		}
 		c.note("%+v", e)
-		c.stopWriting()
-		c.must(c.broker.CreateTopic(actionsTopic, actionsPartitions, nil))
-		c.awaitVoters()
+		s.run(c, r, func() {
+			s.leave(e)
+			if !e.addsTable && seed%2 == 1 { // A table is then created around the request to go back.
+				s.lateFrom.Store(s.sent.Load() + laterActions)
+				s.wait(time.Duration(r.IntN(8000)) * time.Millisecond)
+			}
 
-		ctx, stop := context.WithCancel(context.Background())
-		defer stop()
-		c.running.Go(func() { s.sendActions(ctx) })
+			s.disturb(e.faultAt == "return", func() { s.goBack(e) })
+		})
+	})
+}
 
-		s.configure()
-		s.awaitRows()
-		s.leave(e)
-		if !e.addsTable && seed%2 == 1 { // A table is then created around the request to go back.
-			s.lateFrom.Store(s.sent.Load() + laterActions)
-			s.wait(time.Duration(r.IntN(8000)) * time.Millisecond)
+// runDroppedTable cancels a rebuild whose change has dropped all events of a new table, so that there is no table to show their loss.
+func runDroppedTable(t *testing.T, port int, seed uint64, change rowChange) {
+	s := &siblings{changes: []rowChange{change}, mayBeLate: change.drops}
+
+	s.duringRebuild(t, port, seed, func() {
+		id := s.sent.Load() + laterActions
+		s.lateFrom.Store(id)
+		for s.tableOf(id) != lateSibling {
+			id++
 		}
 
-		s.disturb(e.faultAt == "return", func() { s.goBack(e) })
-		s.awaitRows()
-		s.awaitRows() // This includes the events that were on their way during the undo.
-		s.await(func() error { return s.isHealthy(actionsTopic) })
+		s.await(func() error { return s.checkSibling(firstSiblings[0], id+10*laterActions, nil) })
+		s.goBack(excursion{rebuild: "cancelled"})
 	})
+}
+
+// runOvertakenCancellation marks a table as changed, as a writer does, after the cancellation has found that none needs an undo.
+func runOvertakenCancellation(t *testing.T, port int, seed uint64) {
+	s := &siblings{changes: rowChanges[:1]}
+	mark := func(ctx context.Context, offsets string) {
+		log, err := delta.Open(ctx, s.lake, offsets)
+		if err == nil {
+			err = (&restorepoint.Status{Log: log}).Edit(ctx, func(r *restorepoint.Record) error {
+				r.MarkChanged(siblingPath(firstSiblings[0]))
+				return nil
+			})
+		}
+		if err != nil {
+			s.fail("the table cannot be marked: %v", err)
+		}
+	}
+
+	s.duringRebuild(t, port, seed, func() {
+		s.rival.Store(&rival{text: `\"late\":`, commit: mark})
+
+		var answer apitypes.RebuildAnswer
+		s.call("DELETE", s.anyRebuildRoute(), nil, &answer)
+		s.releaseCopy()
+		if s.rival.Load() != nil || !answer.Undoes {
+			s.fatal("no undo follows the cancellation: %s", answer.Message)
+		}
+	})
+}
+
+// duringRebuild calls cancel in a cluster without faults, while the rebuild with the changes has replaced no table.
+func (s *siblings) duringRebuild(t *testing.T, port int, seed uint64, cancel func()) {
+	options := clusterSetup{kinds: []kind{masked}, unchecked: true, founders: 3, withoutConnectors: true}
+
+	inCluster(t, port, seed, options, func(c *simCluster) {
+		s.run(c, rand.New(rand.NewPCG(seed, 7)), func() {
+			request := apitypes.RebuildRequest{Settings: propertiesOf(s.changes), DropRows: true}
+			s.holdCopyOf(siblingPath(""), func() { s.call("POST", s.anyRebuildRoute(), request, nil) })
+			cancel()
+		})
+	})
+}
+
+// run sends events while some steps change the properties and take that back. The tables must then have all events.
+func (s *siblings) run(c *simCluster, r *rand.Rand, steps func()) {
+	s.application = &application{simCluster: c, producer: c.newProducer(), choices: r}
+	defer s.producer.Close()
+
+	c.stopWriting()
+	c.must(c.broker.CreateTopic(actionsTopic, actionsPartitions, nil))
+	c.awaitVoters()
+
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	c.running.Go(func() { s.sendActions(ctx) })
+
+	s.configure()
+	s.awaitRows()
+	steps()
+
+	s.awaitRows()
+	s.awaitRows() // This includes the events that were on their way during the undo.
+	s.await(func() error { return s.isHealthy(actionsTopic) })
 }
 
 // leave makes the changes. A rebuild that is to be cancelled is held afterwards, perhaps after it has switched some of the tables.

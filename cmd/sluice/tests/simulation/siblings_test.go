@@ -86,12 +86,14 @@ type siblings struct {
 	*application
 	// lateFrom is the first event that may go to lateSibling, or 0 while none does.
 	lateFrom atomic.Int64
+	// mayBeLate, unless it is nil, chooses those of the events that may.
+	mayBeLate func(id int64) bool
 	// changes are all that the sink has had.
 	changes []rowChange
 }
 
 func (s *siblings) tableOf(id int64) string {
-	if from := s.lateFrom.Load(); from > 0 && id >= from && id%7 == 6 {
+	if from := s.lateFrom.Load(); from > 0 && id >= from && id%7 == 6 && (s.mayBeLate == nil || s.mayBeLate(id)) {
 		return lateSibling
 	}
 	return firstSiblings[id%7%3]

@@ -26,10 +26,21 @@ type lateCommit struct {
 	delay     time.Duration
 }
 
+// rival commits to a table just before the next commit that contains a text.
+type rival struct {
+	text   string
+	commit func(ctx context.Context, table string)
+}
+
 // putLate stores an object, after the delay of the world's lateCommit if it is that.
 func (l processLake) putLate(ctx context.Context, key string, data []byte) error {
 	if err := l.awaitCopyRelease(ctx, key); err != nil {
 		return err
+	}
+
+	if r := l.world.rival.Load(); r != nil && bytes.Contains(data, []byte(r.text)) && l.world.rival.CompareAndSwap(r, nil) {
+		table, _, _ := strings.Cut(key, "/_delta_log/")
+		r.commit(ctx, table)
 	}
 
 	late := l.world.lateCommit.Load()
@@ -55,13 +66,14 @@ func (l processLake) putLate(ctx context.Context, key string, data []byte) error
 
 // heldCopy delays the commits to the replacement of a table for as long as the world has it.
 type heldCopy struct {
+	// table may also be the directory of several.
 	table    string
 	hasBegun atomic.Bool
 }
 
 func (l processLake) awaitCopyRelease(ctx context.Context, key string) error {
 	held := l.world.heldCopy.Load()
-	if held == nil || !strings.HasPrefix(key, held.table+"/"+lakeformat.HiddenRebuild) {
+	if held == nil || !strings.HasPrefix(key, held.table) || !strings.Contains(key, "/"+lakeformat.HiddenRebuild) {
 		return nil
 	}
 
@@ -191,6 +203,12 @@ func TestRebuildSeeds(t *testing.T) {
 	t.Run("a former owner completes the rebuild", func(t *testing.T) { runViewsSeed(t, port, 133) })
 	t.Run("a writer is cut off before a cancellation", func(t *testing.T) { runExcursion(t, port, 14) })
 	t.Run("a table is created during the request, and not listed", func(t *testing.T) { runExcursion(t, port, 154) })
+	t.Run("a writer marks a table during a cancellation", func(t *testing.T) { runOvertakenCancellation(t, port, 1) })
+	for _, change := range rowChanges {
+		if change.drops != nil {
+			t.Run(change.property+" drops all events of a new table", func(t *testing.T) { runDroppedTable(t, port, 1, change) })
+		}
+	}
 }
 
 // runViewsSeed erases from a topic's only table, rebuilds it and undoes that.

@@ -98,6 +98,7 @@ type world struct {
 	outage     atomic.Pointer[outage]
 	lateCommit atomic.Pointer[lateCommit]
 	heldCopy   atomic.Pointer[heldCopy]
+	rival      atomic.Pointer[rival]
 	network    kfake.VirtualNetwork
 	broker     *kfake.Cluster // nil before the adoption
 	// port is that of the database and the broker. It is reserved on the real machine, in case a connection bypasses the models.

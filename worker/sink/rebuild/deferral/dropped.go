@@ -1,0 +1,41 @@
+package deferral
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
+)
+
+// A new table gets the properties of an unfinished rebuild at once, so a cancellation is followed by an undo, which reads the topic again.
+// But if those properties drop all its events, there is no table to show that. A waiting table is then marked as changed in its place.
+
+// ErrEnded reports that the rebuild is complete or cancelled. The writer must store nothing until its task has started over.
+var ErrEnded = errors.New("the rebuild has ended")
+
+// NoteDroppedTable must be called before the offsets pass an event that has not created its table. It may return ErrEnded.
+func (t Tables) NoteDroppedTable(ctx context.Context) error {
+	for _, path := range slices.Sorted(maps.Keys(t)) {
+		if w := t[path].watch; w != nil && w.dropsMore {
+			return w.requireUndo(ctx, path)
+		}
+	}
+	return nil
+}
+
+// requireUndo marks the table at a path as changed, unless another one is.
+func (w *watch) requireUndo(ctx context.Context, path string) error {
+	status := w.status // Several tasks share the watch.
+
+	return status.Edit(ctx, func(r *restorepoint.Record) error {
+		if r.Rebuild == nil {
+			return ErrEnded
+		}
+		if !r.Open.HasChangedTables() {
+			r.MarkChanged(path)
+		}
+		return nil
+	})
+}
