@@ -33,6 +33,15 @@ func (ws *whereSearch) noteConverted(eventID, given string, hashes []string) {
 			"was erased. Select the events by the value that they have in bronze", ws.receipt.Where, eventID))
 	}
 
+	// If a record has more rows with the value than selected events, one of its other events has another spelling.
+	if unmatched, isShared := ws.unmatched[eventID]; isShared {
+		ws.unmatched[strings.Clone(eventID)]--
+		if unmatched == 0 {
+			ws.noteUnexplained(strings.Clone(eventID))
+		}
+		return
+	}
+
 	topic, partition, offset, ok := record.ParseEventID(eventID)
 	if ok && !ws.found.Records.Has(topic, partition, offset) && !ws.found.Shared.Has(topic, partition, offset) {
 		ws.converted[strings.Clone(eventID)] = given
@@ -49,8 +58,14 @@ func (ws *whereSearch) learnConverted(r *connectors.Record, changes []connectors
 	if isSole && len(changes) == 1 {
 		ws.spellings[hash] = true
 		ws.learn(hash, ws.converted[r.EventID()])
-	} else if len(ws.unexplained) < maxSuspects {
-		ws.unexplained = append(ws.unexplained, r.EventID())
+	} else {
+		ws.noteUnexplained(r.EventID())
+	}
+}
+
+func (ws *whereSearch) noteUnexplained(eventID string) {
+	if len(ws.unexplained) < maxSuspects {
+		ws.unexplained = append(ws.unexplained, eventID)
 	}
 }
 

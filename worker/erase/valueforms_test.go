@@ -40,16 +40,20 @@ func TestAnErasureByValueFindsEachSpellingOfTheValue(t *testing.T) {
 }
 
 func TestAnErasureByValueNamesARecordWhoseSpellingItCannotLearn(t *testing.T) {
-	inWorld(t, func(_ *testing.T, w *world) {
-		w.sink("a", "cdc.format=append", "format.append.split=lines")
-		w.send(plain(`{"n":1,"p":6.05}`))
-		ids := w.send(plain(`{"n":2,"p":7.5}` + "\n" + fmt.Sprintf(`{"n":3,"p":"6.50","s":%q}`, secret)))
+	for name, plainer := range map[string]string{"alone": "", "beside the plain spelling": `{"n":4,"p":6.5}` + "\n"} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.sink("a", "cdc.format=append", "format.append.split=lines")
+				w.send(plain(`{"n":1,"p":6.05}`))
+				ids := w.send(plain(plainer + `{"n":2,"p":7.5}` + "\n" + fmt.Sprintf(`{"n":3,"p":"6.50","s":%q}`, secret)))
 
-		w.wantNotReached(w.await(w.requestWhere("silver/db", "p", "6.5"), Incomplete), ids[0])
-		w.await(w.requestWhere("silver/db", "p", "6.50"), Done)
-		w.wantNoSecret()
-		w.wantRows("silver/db", "n", "1", "2")
-	})
+				w.wantNotReached(w.await(w.requestWhere("silver/db", "p", "6.5"), Incomplete), ids[0])
+				w.await(w.requestWhere("silver/db", "p", "6.50"), Done)
+				w.wantNoSecret()
+				w.wantRows("silver/db", "n", "1", "2")
+			})
+		})
+	}
 }
 
 func TestAnErasureByValueTakesNoOtherValueForASpelling(t *testing.T) {

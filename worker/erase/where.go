@@ -81,6 +81,8 @@ type whereSearch struct {
 	// spellings has the hashes that were learned from those, and unexplained the IDs of those whose spelling remains unknown.
 	spellings   map[string]bool
 	unexplained []string
+	// unmatched has, for the ID of each record that also has other events, the number of selected events whose rows have not been seen yet.
+	unmatched map[string]int
 }
 
 // searchWhere finds the events of an order by value, and keeps more of them from entering bronze.
@@ -200,6 +202,7 @@ func (ws *whereSearch) inBronze(ctx context.Context) (doubtful []string, err err
 		ws.trial = trial{}
 		ws.suspects = nil
 		ws.unexplained = nil
+		ws.unmatched = map[string]int{}
 		ws.rebuild = map[string]bool{}
 		ws.found.Records, ws.found.Shared = bronze.Records{}, bronze.Records{}
 		clear(ws.searched)
@@ -245,7 +248,11 @@ func (ws *whereSearch) take(r *connectors.Record, wasDecoded bool) error {
 		ws.learnConverted(r, changes)
 		return ws.checkUnselected(r)
 	}
+
 	isShared := len(indexes) < len(changes)
+	if isShared {
+		ws.unmatched[r.EventID()] = len(indexes)
+	}
 	for i := range ws.readers {
 		ws.follow(i, r, changes, indexes, isShared)
 	}
