@@ -2,9 +2,11 @@ package erase
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestAnErasureByValueFindsEachSpellingOfTheValue(t *testing.T) {
@@ -47,7 +49,8 @@ func TestAnErasureByValueNamesARecordWhoseSpellingItCannotLearn(t *testing.T) {
 				w.send(plain(`{"n":1,"p":6.05}`))
 				ids := w.send(plain(plainer + `{"n":2,"p":7.5}` + "\n" + fmt.Sprintf(`{"n":3,"p":"6.50","s":%q}`, secret)))
 
-				w.wantNotReached(w.await(w.requestWhere("silver/db", "p", "6.5"), Incomplete), ids[0])
+				receipt := w.await(w.requestWhere("silver/db", "p", "6.5"), Incomplete)
+				expect.Equal(t, strings.Contains(receipt.NotReached[0], ids[0]), true, receipt.NotReached)
 				w.await(w.requestWhere("silver/db", "p", "6.50"), Done)
 				w.wantNoSecret()
 				w.wantRows("silver/db", "n", "1", "2")

@@ -183,10 +183,9 @@ func (d *delivery) Commit(ctx context.Context) (receipt bronze.Receipt, err erro
 	return receipt, nil
 }
 
-// noteDroppedTables precedes the commit of the offsets. It tells an unfinished rebuild if the filter or the retention has dropped all
-// events of a new table.
+// noteDroppedTables precedes the commit of the offsets. It tells an unfinished rebuild if a filter has dropped events of a new table.
 func (d *delivery) noteDroppedTables(ctx context.Context) error {
-	if !d.hasDroppedTable && !slices.ContainsFunc(d.loads, func(l *load) bool { return !l.exists }) {
+	if !d.hasDroppedTable {
 		return nil
 	}
 

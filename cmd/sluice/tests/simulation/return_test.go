@@ -104,6 +104,7 @@ func runOvertakenCancellation(t *testing.T, port int, seed uint64) {
 				return nil
 			})
 		}
+
 		if err != nil {
 			s.fail("the table cannot be marked: %v", err)
 		}

@@ -204,6 +204,7 @@ func TestRebuildSeeds(t *testing.T) {
 	t.Run("a writer is cut off before a cancellation", func(t *testing.T) { runExcursion(t, port, 14) })
 	t.Run("a table is created during the request, and not listed", func(t *testing.T) { runExcursion(t, port, 154) })
 	t.Run("a writer marks a table during a cancellation", func(t *testing.T) { runOvertakenCancellation(t, port, 1) })
+
 	for _, change := range rowChanges {
 		if change.drops != nil {
 			t.Run(change.property+" drops all events of a new table", func(t *testing.T) { runDroppedTable(t, port, 1, change) })

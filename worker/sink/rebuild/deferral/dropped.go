@@ -10,15 +10,15 @@ import (
 )
 
 // A new table gets the properties of an unfinished rebuild at once, so a cancellation is followed by an undo, which reads the topic again.
-// But if those properties drop all its events, there is no table to show that. A waiting table is then marked as changed in its place.
+// But if the new filter drops all its events, there is no table to show that. A waiting table is then marked as changed in its place.
 
 // ErrEnded reports that the rebuild is complete or cancelled. The writer must store nothing until its task has started over.
 var ErrEnded = errors.New("the rebuild has ended")
 
-// NoteDroppedTable must be called before the offsets pass an event that has not created its table. It may return ErrEnded.
+// NoteDroppedTable must be called before the offsets pass a filtered event of a table that does not exist. It may return ErrEnded.
 func (t Tables) NoteDroppedTable(ctx context.Context) error {
 	for _, path := range slices.Sorted(maps.Keys(t)) {
-		if w := t[path].watch; w != nil && w.dropsMore {
+		if w := t[path].watch; w != nil && w.hasNewFilter {
 			return w.requireUndo(ctx, path)
 		}
 	}

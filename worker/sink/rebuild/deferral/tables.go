@@ -37,8 +37,8 @@ type Table struct {
 // watch follows the record of a topic with many tables.
 type watch struct {
 	status restorepoint.Status
-	// dropsMore reports whether the present configuration may drop events that the former one keeps.
-	dropsMore bool
+	// hasNewFilter reports whether the rebuild changes silver.filter.
+	hasNewFilter bool
 	// replaced is the path of a table that a writer has found replaced, or nil.
 	replaced atomic.Pointer[string]
 }
@@ -121,11 +121,10 @@ func (s Sink) addWatched(found Tables, status *restorepoint.Status) {
 
 	topic := status.Name
 	former, present := reverted.Config.ForTopics(topic), s.Config.ForTopics(topic)
-	expiresMore := rebuildlog.RetentionOf(present).MayDeleteMore(rebuildlog.RetentionOf(former))
 	table := Table{
 		Config:   former,
 		settings: restorepoint.SettingsOf(reverted.Props, topic),
-		watch:    &watch{status: *status, dropsMore: expiresMore || present.SilverFilter != former.SilverFilter},
+		watch:    &watch{status: *status, hasNewFilter: present.SilverFilter != former.SilverFilter},
 	}
 
 	for path, waiting := range status.Rebuild.Waiting {
