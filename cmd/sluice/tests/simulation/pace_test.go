@@ -106,12 +106,8 @@ func TestFortyNewTablesKeepTheirPace(t *testing.T) {
 					giveEqualColumns(p.topics)
 				}
 
-				// The requests of validation are not the sink's. Its tasks could start before the answer arrives, so it is created stopped.
-				p.call("POST", "/connectors", map[string]any{"name": sinkName, "config": pacedConfig(), "initial_state": "STOPPED"}, nil)
-				p.takeBill("")
-
+				p.startWithEmptyBill()
 				began := time.Now()
-				p.call("PUT", "/connectors/"+sinkName+"/resume", nil, nil)
 				p.wantFirstRows(p.topics)
 				p.keepPace(4 * time.Minute)
 
@@ -121,6 +117,35 @@ func TestFortyNewTablesKeepTheirPace(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Each partition lists the lake when it starts, so the status of a new sink may be far above the limit. That must not last.
+func TestManyPartitionsExceedTheLimitOnlyAtTheirStart(t *testing.T) {
+	withPacedSink(t, 2, 3, func(p *pacedSink) {
+		const startFor, billFor = 2 * time.Minute, 3 * time.Minute
+		topic := &pacedTopic{table: "wide", column: "note", partitions: 200, every: time.Second}
+		p.must(p.broker.CreateTopic(topic.name(), int32(topic.partitions), nil))
+		p.topics = append(p.topics, topic)
+		for range topic.partitions { // Each partition begins with a record.
+			topic.next = time.Now()
+			p.send()
+		}
+
+		p.startWithEmptyBill()
+		p.wait(startFor)
+		p.takeBill(lakeformat.Clusters) // That is not the sink's.
+		_, writes := p.takeBill("")
+		p.checkDailyWrites(sinkName, float64(writes)*24/startFor.Hours(), defaultCostLimit)
+
+		p.wait(billFor)
+		p.takeBill(lakeformat.Clusters)
+		_, writes = p.takeBill("")
+		share := float64(writes) / (defaultCostLimit * billFor.Hours() / 24)
+		p.t.Logf("after its start, the sink has used %.2f of its limit", share)
+		if share < 0.6 || share > 1.1 {
+			p.t.Error("the sink does not keep to its limit")
+		}
+	})
 }
 
 func TestStallsAndRebuildsAtMostDoubleThePause(t *testing.T) {

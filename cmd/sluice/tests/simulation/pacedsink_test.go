@@ -90,6 +90,14 @@ func (p *pacedSink) create() {
 	p.call("PUT", "/connectors/"+sinkName+"/config", pacedConfig(), nil)
 }
 
+// startWithEmptyBill creates the sink, and leaves the requests of its validation out of the bill. Its tasks could start before the answer
+// arrives, so it is created stopped.
+func (p *pacedSink) startWithEmptyBill() {
+	p.call("POST", "/connectors", map[string]any{"name": sinkName, "config": pacedConfig(), "initial_state": "STOPPED"}, nil)
+	p.takeBill("")
+	p.call("PUT", "/connectors/"+sinkName+"/resume", nil, nil)
+}
+
 func pacedConfig() map[string]string {
 	return map[string]string{
 		"connector.class":                "LakehouseSink",
