@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/apitypes"
@@ -76,6 +77,9 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 	if f.Format == "" {
 		if f.Encoding != "json" && f.Encoding != "json-schema" {
 			return dst, err
+		}
+		if tooDeep := js.CheckDepth(js.Text(rec.Key)); tooDeep != nil { // isRow cannot see the columns of such a key.
+			return dst, tooDeep
 		}
 		return dst, &connectors.DecodeError{Class: connectors.ClassUnknown, Reason: a.whyNoRow(rec, err)}
 	}

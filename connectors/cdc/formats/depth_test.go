@@ -33,3 +33,24 @@ func TestJSONThatIsTooDeepIsReportedAsSuch(t *testing.T) {
 		expect.Contains(t, decode(`["`+strings.Repeat("[", 300)+`",]`), "not JSON")
 	}
 }
+
+func TestAKeyThatIsTooDeepIsReportedAsSuch(t *testing.T) {
+	t.Parallel()
+
+	decode := func(format, keyColumns string, levels int) error {
+		key := `{"k":` + strings.Repeat("[", levels) + strings.Repeat("]", levels) + "}"
+		d := expect.Must(Default().New(format, cdc.Options{Config: map[string]string{"cdc.format": format, "silver.keys": keyColumns}}))
+		_, err := d.Decode(nil, &connectors.Record{Topic: "t", Key: []byte(key), Value: []byte(`{"id":1}`)})
+		return err
+	}
+
+	for _, keyColumns := range []string{"", "k"} {
+		expect.NoError(t, decode("auto", keyColumns, 250))
+		expect.Error(t, decode("auto", keyColumns, 257), "more than 256 levels")
+	}
+	expect.Error(t, decode("debezium-flat", "", 257), "more than 256 levels")
+
+	// These rows do not need the record's key.
+	expect.NoError(t, decode("auto", "id", 257))
+	expect.NoError(t, decode("append", "", 257))
+}
