@@ -20,11 +20,9 @@ function termsOf(/** @type {string} */ typed) {
 }
 
 // spellings returns a regular expression for a text within JSON, where a writer may have escaped any punctuation or accent.
-export function spellings(/** @type {string} */ text, {inAnyCase = false} = {}) {
-  const escaped = (character) => character.split("").map((unit) => "\\\\u" + unit.charCodeAt(0).toString(16).padStart(4, "0")).join("");
-  return (inAnyCase ? "(?i)" : "") + text.replace(/\W/gu, (character) => {
-    const cases = new Set(inAnyCase ? [character, character.toLowerCase(), character.toUpperCase()] : [character]);
-    const units = [...cases].map(escaped).join("|");
+function spellings(/** @type {string} */ text) {
+  return text.replace(/\W/gu, (character) => {
+    const units = character.split("").map((unit) => "\\\\u" + unit.charCodeAt(0).toString(16).padStart(4, "0")).join("");
     const short = {"\n": "|\\\\n", "\r": "|\\\\r", "\t": "|\\\\t"}[character] ?? "";
     return `(?:\\\\?\\x{${character.codePointAt(0).toString(16)}}|(?i:${units})${short})`;
   });

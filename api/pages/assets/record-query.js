@@ -2,7 +2,7 @@
 // The query for a page of a bronze table's records, newest first.
 import {rows} from "./kit.js";
 import {allOf, anyOf, listOf, sql} from "./clause.js";
-import {hasKey, spellings} from "./record-key.js";
+import {hasKey} from "./record-key.js";
 
 /** @typedef {Partial<Record<"key"|"text"|"operation"|"partition"|"offset"|"from"|"until", string>>} Filter its times are in UTC */
 
@@ -50,9 +50,7 @@ function decoded(table) {
 function hasText(/** @type {string} */ text, {key, value, before, after}, /** @type {boolean} */ hasEncoded) {
   const sentKey = sql`CAST(kafka_key AS string)`;
   const shownKey = sql`coalesce(${key}, ${sentKey})`, shownValue = sql`coalesce(${value}, CAST(kafka_value AS string))`;
-  const mayBeEscaped = /[^\w .,:@-]/.test(text), pattern = spellings(text, {inAnyCase: true});
-  const matches = (column) =>
-    (mayBeEscaped ? sql`regexp_matches(${column}, ${pattern})` : sql`contains(lower(${column}), lower(${text}))`);
+  const matches = (column) => sql`search_record(${column}, ${text})`;
   const mayHaveShownValue = /\d/.test(text) && /^[\d\s.+TZ-]+$|[":,[\]{}]/i.test(text);
   const inKey = mayHaveShownValue || hasEncoded ? matches(shownKey)
     : sql`CASE WHEN ${matches(sentKey)} THEN ${matches(shownKey)} ELSE FALSE END`;

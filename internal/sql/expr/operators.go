@@ -34,6 +34,8 @@ func (b *Binder) contextual(n *syntax.Call) (f function, ok bool) {
 		return b.decoding(n.Name, connectors.RecordViewer.Record), true
 	case "decode_row":
 		return b.decoding(n.Name, connectors.RecordViewer.Row), true
+	case "search_record":
+		return function{2, 2, searchRecord}, true
 	case "jsonb =":
 		return function{2, 2, jsonEqual}, true
 	case "?":

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,6 +51,7 @@ func TestRecordsOfBronze(t *testing.T) {
 
 	findTheEventOfARow(t, s, br)
 	readKeysWithoutSchemas(t, s, br)
+	findEscapedLetters(t, s, br)
 	readAvro(t, s, br)
 	readAppendedEvents(t, s, br)
 	turnPagesOfRecords(t, s, br)
@@ -140,6 +142,35 @@ func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
 	s.Eval(t, `document.querySelector(".records tr:last-child button").focus()`, nil)
 	s.Press(t, "Enter")
 	s.awaitTexts(t, "dialog pre", quote, odd1)
+}
+
+// findEscapedLetters has JSON that escapes characters which need no escape.
+func findEscapedLetters(t *testing.T, s session, br *broker.Broker) {
+	const alphabet = "abcdefghijklmnopqrstuvwxyz_0123456789 .,:@-"
+
+	var escaped string
+	for _, character := range alphabet {
+		escaped += fmt.Sprintf(`\u%04X`, character)
+	}
+
+	// A bronze table stores change events as their rows, and other records as their bytes.
+	for _, format := range []string{"debezium", "append"} {
+		topic := "escaped-" + format
+		write := writeInOrder(br, topic)
+		for i, who := range []string{`\u0041nn`, `Jo\u0061\u006eN \u003c4\u0032`, `Ann \u003c`, `\u0041my`, strings.Repeat(escaped, 20)} {
+			write(0, cdctest.ID(i), cdctest.Event{After: fmt.Sprintf(`{"id":%d,"who":"%s"}`, i, who), LSN: i + 1}.String())
+		}
+		write(1, `{"id":"\u005aoe"}`, cdctest.Event{After: cdctest.ID(9), LSN: 9}.String())
+
+		s.put(t, topic, map[string]string{"topics": topic, "cdc.format": format, "silver.enabled": "false"})
+		s.awaitRows(t, "bronze/"+topic, 6)
+		s.open(t, "/tables/bronze/"+topic)
+		s.search(t, "text", "ann", "id=2", "id=1", "id=0")
+		s.search(t, "text", "ANN <42", "id=1")
+		s.search(t, "text", `\u0041m`, "id=3")
+		s.search(t, "text", "zoe", "id=Zoe")
+		s.search(t, "text", strings.Repeat(alphabet, 20), "id=4")
+	}
 }
 
 func readAvro(t *testing.T, s session, br *broker.Broker) {
