@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // A damaged record may have lost the member that says whose it is. An erasure then only reports it, and an operator selects it by its ID.
@@ -30,6 +31,16 @@ var (
 	phrasePattern = regexp.MustCompile(`[^\x00-\x1f"\\,;|{}\[\]]+`)
 )
 
+var unicodeEscapes = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4})+`)
+
+// unescaped decodes the escapes such as \u00e9 in a text, which need not be valid JSON.
+func unescaped(text string) string {
+	if !strings.Contains(text, `\u`) {
+		return text
+	}
+	return unicodeEscapes.ReplaceAllStringFunc(text, func(escapes string) string { return jsontext.Unquote(`"` + escapes + `"`) })
+}
+
 // IsMentionedIn reports whether a selected value is among the Mentions of a record.
 func (s *Selection) IsMentionedIn(rec *connectors.Record) bool {
 	return slices.ContainsFunc(Mentions(rec), func(text string) bool { return s.Selects([]string{Hash(text)}, 0) })
@@ -45,7 +56,7 @@ func Mentions(rec *connectors.Record) (values []string) {
 	texts = append(texts, scalarMember.ReplaceAllString(string(rec.Value), ",")) // A caller may try only the first values.
 
 	for _, text := range texts {
-		if text != "" {
+		if text := unescaped(text); text != "" {
 			values = append(values, text)
 			values = append(values, wordPattern.FindAllString(text, -1)...)
 			values = append(values, phrasePattern.FindAllString(text, -1)...)
@@ -65,7 +76,8 @@ func MemberValues(text string, names ...string) (values []string) {
 // membersJSON is like MemberValues, but leaves the values as JSON.
 func membersJSON(text string, names []string) (values []string) {
 	for _, member := range scalarMember.FindAllStringSubmatch(text, -1) {
-		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, member[1]) }) {
+		found := unescaped(member[1])
+		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, found) }) {
 			values = append(values, member[2])
 		}
 	}

@@ -2,6 +2,7 @@ package scrub
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"sluice.io/sluice/connectors"
@@ -32,4 +33,17 @@ func TestADeadLetterLosesAValueThatOnlyItsSchemaNames(t *testing.T) {
 		got := newScrubber(t).undecodableWithout(rec, &Column{Names: []string{column}})
 		expect.Equal(t, bytes.Contains(got.Value, []byte("secret")), want, column)
 	}
+}
+
+// Python's json.dumps escapes every letter outside ASCII.
+func TestDamagedJSONIsSearchedWithItsEscapesDecoded(t *testing.T) {
+	t.Parallel()
+
+	column := &Column{Names: []string{"prénom"}}
+	rec := &connectors.Record{Key: []byte(`{"pr\u00e9nom":"secret"}`), Value: []byte(`{"pr\u00e9nom":"secret","path":"\x\u00","to":"Zo\u00eb`)}
+
+	expect.Equal(t, bytes.Contains(newScrubber(t).undecodableWithout(rec, column).Value, []byte("secret")), false, "the value")
+	expect.Equal(t, bytes.Contains(column.WithoutInKey(rec).Key, []byte("secret")), false, "the key")
+	expect.Equal(t, column.HashesInText(string(rec.Value)), []string{Hash("secret")})
+	expect.Equal(t, slices.Contains(Mentions(rec), "Zoë"), true, Mentions(rec))
 }

@@ -175,7 +175,7 @@ func (s *Scrubber) Without(rec *connectors.Record, c *Column) (*connectors.Recor
 // WithoutUnlessInKey is like Without, but also returns ErrKey if only the record's key names the column, as that of a tombstone does.
 // It edits a record for its undeclared fields alone only if one of the names may mean such a field.
 func (s *Scrubber) WithoutUnlessInKey(rec *connectors.Record, c *Column) (*connectors.Record, error) {
-	if !c.IsNamedIn(string(rec.Key)) && s.lacks(rec, c) {
+	if !c.IsNamedIn(jsontext.Text(rec.Key)) && s.lacks(rec, c) {
 		return rec, nil
 	}
 	return s.without(rec, c, false)
@@ -268,7 +268,7 @@ func (c *Column) lastNames() (names []string) {
 
 // IsNamedIn reports whether a text contains a name of the column.
 func (c *Column) IsNamedIn(text string) bool {
-	text = strings.ToLower(text)
+	text = strings.ToLower(unescaped(text))
 	return slices.ContainsFunc(c.lastNames(), func(name string) bool { return strings.Contains(text, strings.ToLower(name)) })
 }
 
