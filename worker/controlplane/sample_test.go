@@ -307,3 +307,35 @@ func TestAForecastWarnsOnlyOfTopicsThatMayLoseRecords(t *testing.T) {
 	expect.Contains(t, lines, "deleted (format: plain rows; key: user): 6 records would leave 1 row (2 added, 1 removed)\n")
 	expect.Prints(t, f.ByTopic[2].Approvals, "[clicks.page clicks.user]")
 }
+
+func TestAForecastRecognizesChangeEventsWithoutASource(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	b := l.startBroker()
+	for topic, value := range map[string]string{
+		"events":  `{"op":"u","after":{"user":1,"page":"/"},"ts_ms":5}`,
+		"wrapped": `{"schema":null,"payload":{"op":"c","before":null,"after":{"user":1},"source":{"table":"t"}}}`,
+		"feed":    `{"after":{"user":1},"updated":"1700000000000000000.0000000000"}`,
+		"edits":   `{"op":"u","after":{"page":"/"},"user":1}`,
+		"renames": `{"op":"rename","after":{"page":"/"}}`,
+		"delays":  `{"op":"u","after":5}`,
+	} {
+		b.Topic(topic, 1)
+		b.Put(broker.Rec(topic, 0, `{"user":1}`, value), broker.Rec(topic, 0, `{"user":1}`, value))
+	}
+
+	f := expect.Must(l.Answers.Forecast(t.Context(), formats.Default(), l.sink("s", "cdc.format=auto", ".*")))
+	lines, warnings := strings.Join(f.Lines(), "\n")+"\n", strings.Join(f.Warnings(), "\n")
+	for topic, format := range map[string]string{
+		"events":  "debezium",
+		"wrapped": "debezium",
+		"feed":    "debezium",
+		"edits":   "plain rows",
+		"renames": "plain rows",
+		"delays":  "plain rows",
+	} {
+		expect.Contains(t, lines, topic+" (format: "+format+"; key: user): 2 records would leave 1 row\n")
+		expect.Equal(t, strings.Contains(warnings, topic+".cdc.format=append"), format == "plain rows", topic)
+	}
+}

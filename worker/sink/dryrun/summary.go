@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice/phrase"
@@ -159,6 +160,12 @@ func (r *rehearsal) formatOf(verdicts []Verdict) (string, error) {
 		return "", err
 	}
 
+	// Events that name no connector show no format, and are recognized only by the decoder that cdc.format=auto tries first.
+	first, err := r.Formats.New(debezium.Name, cdc.OptionsOf(r.Config))
+	if err != nil {
+		return "", err
+	}
+
 	formats := map[string]bool{}
 	for _, verdict := range verdicts {
 		if verdict.ForecastOutcome != becomesRow {
@@ -176,6 +183,8 @@ func (r *rehearsal) formatOf(verdicts []Verdict) (string, error) {
 		undetected := plainRows
 		if _, ok := record.Header("__debezium.context.connectorName"); ok { // ExtractNewRecordState may leave no other trace.
 			undetected = "debezium-flat"
+		} else if _, err := first.Decode(nil, verdict.Record.Clone()); err == nil {
+			undetected = debezium.Name
 		}
 		formats[cmp.Or(cdc.Detect(&record).Format, undetected)] = true
 	}
