@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
@@ -191,6 +193,7 @@ func (d *delivery) noteDroppedTables(ctx context.Context) error {
 
 	err := d.writer.opts.Deferred.NoteDroppedTable(ctx)
 	if errors.Is(err, deferral.ErrEnded) {
+		delay.Sleep(ctx, time.Second) // The readers would otherwise repeat the chunk without a pause, until their tasks start over.
 		return d.refuse()
 	}
 	return err

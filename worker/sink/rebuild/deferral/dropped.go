@@ -17,24 +17,24 @@ var ErrEnded = errors.New("the rebuild has ended")
 
 // NoteDroppedTable must be called before the offsets pass a filtered event of a table that does not exist. It may return ErrEnded.
 func (t Tables) NoteDroppedTable(ctx context.Context) error {
-	for _, path := range slices.Sorted(maps.Keys(t)) {
-		if w := t[path].watch; w != nil && w.hasNewFilter {
-			return w.requireUndo(ctx, path)
+	for _, table := range t {
+		if w := table.watch; w != nil && w.hasNewFilter {
+			return w.requireUndo(ctx)
 		}
 	}
 	return nil
 }
 
-// requireUndo marks the table at a path as changed, unless another one is.
-func (w *watch) requireUndo(ctx context.Context, path string) error {
+// requireUndo marks one of the topic's own tables as changed, unless another one is. The rebuild may also await those of other topics.
+func (w *watch) requireUndo(ctx context.Context) error {
 	status := w.status // Several tasks share the watch.
 
 	return status.Edit(ctx, func(r *restorepoint.Record) error {
 		if r.Rebuild == nil {
 			return ErrEnded
 		}
-		if !r.Open.HasChangedTables() {
-			r.MarkChanged(path)
+		if len(r.Open.Tables) > 0 && !r.Open.HasChangedTables() {
+			r.MarkChanged(slices.Min(slices.Collect(maps.Keys(r.Open.Tables))))
 		}
 		return nil
 	})

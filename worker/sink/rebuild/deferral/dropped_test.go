@@ -22,13 +22,14 @@ func TestOnlyANewFilterMakesACancellationReadTheTopicAgain(t *testing.T) {
 			changes := rebuildlog.Changes{}
 			changes.Add(nil, patchOf(setting))
 			edit(func(r *restorepoint.Record) {
-				r.Open = &restorepoint.Point{Tables: map[string]*restorepoint.Table{"silver/a": {}}}
-				r.Rebuild = &restorepoint.Rebuild{Changes: changes, Waiting: map[string]restorepoint.Waiting{"silver/a": {Defers: true}}}
+				r.Open = &restorepoint.Point{Tables: map[string]*restorepoint.Table{"silver/own": {}}}
+				waiting := map[string]restorepoint.Waiting{"silver/foreign": {Defers: true}, "silver/own": {Defers: true}}
+				r.Rebuild = &restorepoint.Rebuild{Changes: changes, Waiting: waiting}
 			})
 
 			found := Tables{}
 			present.addWatched(found, status)
-			expect.Equal(t, len(found), 1)
+			expect.Equal(t, len(found), 2)
 			expect.NoError(t, found.NoteDroppedTable(ctx))
 
 			edit(func(r *restorepoint.Record) { r.Rebuild = nil })
