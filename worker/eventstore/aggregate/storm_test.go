@@ -125,6 +125,12 @@ func (s *storm) run(t *testing.T, check func(id int, a *ask.Answer)) []porcupine
 	}
 
 	wg.Wait()
+
+	// Another owner could still delete the segments that it has merged, and the last one would ask its client to try again.
+	for _, stop := range stops {
+		_ = stop()
+	}
+
 	p, _ := s.own()
 	for id := range s.ids {
 		call := now()
