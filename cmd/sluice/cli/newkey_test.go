@@ -25,7 +25,7 @@ func TestKeyChangesTwice(t *testing.T) {
 	}
 
 	send(`{"id":1}`, `{"id":1,"a":1}`)
-	o.run(0, "connector create t commit.interval.ms=50 topics=t")
+	o.run(0, "connector create t commit.interval.ms=50 topics=t silver.rebuild.automatic=false") // That could overtake the advised rebuild.
 	o.awaitRows(table, 1)
 	send(`{"id":1,"a":2}`, `{"id":1,"a":2}`)
 	o.until("connector letters t", "1 open")
