@@ -18,7 +18,8 @@ const (
 
 // DiskUsage describes a disk. The zero value is a disk about which nothing is known, and is not nearly full.
 type DiskUsage struct {
-	// FreeBytes is the space that an unprivileged process may use, and Bytes is the size of the disk.
+	// FreeBytes is the space that an unprivileged process may use, and Bytes is the size of the disk. As in the percentage that df
+	// prints, the size leaves out the free blocks that are reserved for others, which can be most of a disk.
 	FreeBytes, Bytes uint64
 	// FreeInodes is the number of files that can still be created. Inodes is 0 on file systems without a limit, such as Btrfs.
 	FreeInodes, Inodes uint64

@@ -14,5 +14,6 @@ func statfs(path string) (DiskUsage, error) {
 
 func usageOf(s *syscall.Statfs_t) DiskUsage {
 	block := blockSize(s)
-	return DiskUsage{FreeBytes: s.Bavail * block, Bytes: s.Blocks * block, FreeInodes: s.Ffree, Inodes: s.Files}
+	used := s.Blocks - s.Bfree
+	return DiskUsage{FreeBytes: s.Bavail * block, Bytes: (used + s.Bavail) * block, FreeInodes: s.Ffree, Inodes: s.Files}
 }
