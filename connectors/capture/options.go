@@ -2,6 +2,7 @@ package capture
 
 import (
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -84,13 +85,20 @@ type Options struct {
 // TLS says how connections to the database are secured.
 type TLS struct {
 	// Mode has PostgreSQL's words for all databases: "disable", "allow", "prefer", "require", "verify-ca" or "verify-full". It is empty
-	// if the user has not chosen one. That means "prefer", but PostgreSQL on another machine then gets no plain password without TLS.
+	// if the user has not chosen one. That means "prefer", but see AllowsPlainPassword.
 	Mode string
 	// RootCert, Cert and Key are paths of PEM files, or empty.
 	RootCert, Cert, Key string
 	KeyPassword         string
 	// ChannelBinding and RequireAuth are channel_binding and require_auth of libpq, or empty.
 	ChannelBinding, RequireAuth string
+}
+
+// AllowsPlainPassword reports whether a server may get the password itself without TLS. Anybody on the way to another machine could refuse
+// TLS and then ask for the password, so that needs a mode which the user has chosen.
+func (t TLS) AllowsPlainPassword(server net.Addr) bool {
+	tcp, isTCP := server.(*net.TCPAddr)
+	return t.Mode != "" || !isTCP || tcp.IP.IsLoopback()
 }
 
 // Modes says how values are encoded. Each has Debezium's words, and an empty one is Debezium's default.

@@ -56,7 +56,7 @@ func TestSourceDefaultsFollowTheClass(t *testing.T) {
 	}
 
 	for class, want := range map[string]string{MySQLSourceClass: "precise", debeziumMySQL: "long"} {
-		if o := mustSource(t, class).Options; o.Modes.UnsignedBigint != want || o.Port != 3306 || o.Slot != "" || o.TLS.Mode != "prefer" {
+		if o := mustSource(t, class).Options; o.Modes.UnsignedBigint != want || o.Port != 3306 || o.Slot != "" || o.TLS.Mode != "" {
 			t.Errorf("%s: %+v", class, o)
 		}
 	}
@@ -197,9 +197,14 @@ func TestDriftsEndWithTheirRepairs(t *testing.T) {
 	}
 }
 
-func TestOnlyTheUserChoosesTheTLSModeOfPostgreSQL(t *testing.T) {
-	props := pairs("name=s connector.class=PostgresSource topic.prefix=s database.hostname=db database.user=u database.dbname=d")
-	expect.Equal(t, expect.Must(ParseSource(props, Defaults{})).Options.TLS.Mode, "")
-	props["database.sslmode"] = "prefer"
-	expect.Equal(t, expect.Must(ParseSource(props, Defaults{})).Options.TLS.Mode, "prefer")
+func TestOnlyTheUserChoosesTheTLSMode(t *testing.T) {
+	for text, want := range map[string]string{
+		"connector.class=PostgresSource database.dbname=d":                         "",
+		"connector.class=PostgresSource database.dbname=d database.sslmode=prefer": "prefer",
+		"connector.class=MySQLSource":                                              "",
+		"connector.class=MySQLSource database.ssl.mode=preferred":                  "prefer",
+	} {
+		props := pairs("name=s topic.prefix=s database.hostname=db database.user=u " + text)
+		expect.Equal(t, expect.Must(ParseSource(props, Defaults{})).Options.TLS.Mode, want, text)
+	}
 }

@@ -21,7 +21,7 @@ var urlKeys = []string{"database.port", "database.user", "database.password", "m
 // weakValues has the values with which the parameters of a URL make a connection less secure than it is by default.
 var weakValues = map[string][]string{
 	"database.sslmode":        {"disable", "allow", "prefer"},
-	"database.ssl.mode":       {"disable", "disabled"},
+	"database.ssl.mode":       {"disable", "disabled", "preferred"},
 	"database.channelBinding": {"disable"},
 }
 

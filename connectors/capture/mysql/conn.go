@@ -191,6 +191,9 @@ func handshake(ctx context.Context, socket greeted, o *capture.Options, database
 		c.UnsetCapability(gomysql.CLIENT_QUERY_ATTRIBUTES | gomysql.CLIENT_DEPRECATE_EOF)
 		c.SetAttributes(map[string]string{"program_name": "sluice"})
 		c.SetTLSConfig(secure)
+		if o.TLS.AllowsPlainPassword(socket.RemoteAddr()) {
+			c.AllowCleartextPasswords()
+		}
 		return nil
 	})
 }
@@ -251,6 +254,11 @@ func explainDial(o *capture.Options, database string, err error) *capture.Findin
 		return text("refuses the session: %s", server.Message)
 	case errors.Is(err, errNoTLS):
 		return text("offers no TLS: give the server a certificate (ssl_cert and ssl_key), or set database.ssl.mode=preferred")
+	case errors.Is(err, gomysql.ErrClearPasswordNotSecure):
+		f := text("asks for a plain password without TLS, so it was not sent: give the server a certificate (ssl_cert and ssl_key). To send " +
+			"it anyway, add ssl-mode=preferred to the URL (database.ssl.mode)")
+		f.PasswordWithheld = true
+		return f
 	case errors.As(err, &unverified):
 		return text("has a certificate that is not accepted (%v): set database.sslrootcert to the PEM file of its certificate authority, and "+
 			"database.hostname to a name in the certificate", unverified.Err)

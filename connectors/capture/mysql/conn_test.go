@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -18,6 +20,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/recording"
 )
 
@@ -142,6 +145,51 @@ func TestUnusableGreetings(t *testing.T) {
 	}).Port
 	_, err := Open(ctx, &capture.Options{Host: "127.0.0.1", Port: silent})
 	f.equal(errors.Is(err, context.Canceled), true)
+}
+
+// distantSocket is a connection that claims to lead to another machine.
+type distantSocket struct{ net.Conn }
+
+func (distantSocket) RemoteAddr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 3306}
+}
+
+// MySQL's plugins for PAM and LDAP ask for the password itself, and so could anybody on the way.
+func TestAPlainPasswordCrossesNoNetworkWithoutTLS(t *testing.T) {
+	for name, test := range map[string]struct {
+		mode              string
+		isDistant, isSent bool
+	}{
+		"another machine": {isDistant: true},
+		"a chosen mode":   {mode: "prefer", isDistant: true, isSent: true},
+		"this machine":    {isSent: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := &fixture{T: t}
+			answer := make(chan []byte, 1)
+			server := recording.Listen(t, func(_ int, client net.Conn) {
+				_, _ = client.Write(new(fakeServer).greeting())
+				readPacket(client)
+				_, _ = client.Write(packet(2, []byte("\xFEmysql_clear_password\x00")))
+				answer <- readPacket(client)
+				_, _ = client.Write(packet(4, okBody))
+			})
+
+			o := &capture.Options{Host: "127.0.0.1", Port: server.Port, User: "app", Password: "hush", TLS: capture.TLS{Mode: test.mode}}
+			socket := expect.Must(new(net.Dialer).DialContext(t.Context(), "tcp", address(o)))
+			if test.isDistant {
+				socket = distantSocket{socket}
+			}
+			_, err := handshake(t.Context(), greeted{socket, bufio.NewReader(socket)}, o, "", nil)
+			_ = socket.Close()
+
+			f.equal(bytes.Contains(<-answer, []byte(o.Password)), test.isSent)
+			f.equal(err == nil, test.isSent)
+			if err != nil {
+				f.equal(explainDial(o, "", err).PasswordWithheld, true)
+			}
+		})
+	}
 }
 
 // Without a last request to quit, the server would log an aborted connection.

@@ -93,9 +93,13 @@ func configure(o *capture.Options, replication bool) (*pgconn.Config, error) {
 	}
 
 	config.RequireAuth = cmp.Or(o.TLS.RequireAuth, config.RequireAuth)
-	if o.TLS.Mode == "" && config.RequireAuth == "" {
-		config.AfterNetConnect = refusePlainPassword
+	if config.RequireAuth == "" {
+		config.AfterNetConnect = func(_ context.Context, attempt *pgconn.Config, socket net.Conn) (net.Conn, error) {
+			attempt.RequireAuth = allowedAuth(o.TLS, socket)
+			return socket, nil
+		}
 	}
+
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		return pgproto3.NewFrontend(bufio.NewReaderSize(r, 128<<10), w)
 	}
@@ -122,16 +126,12 @@ func configure(o *capture.Options, replication bool) (*pgconn.Config, error) {
 // noPlainPassword is the value of require_auth that allows every method except sending the password itself.
 const noPlainPassword = "!password"
 
-// refusePlainPassword keeps the password from crossing a network without TLS. Anybody on the way could refuse TLS, and then ask for it.
-func refusePlainPassword(_ context.Context, config *pgconn.Config, socket net.Conn) (net.Conn, error) {
-	_, encrypted := socket.(*tls.Conn)
-	server, isTCP := socket.RemoteAddr().(*net.TCPAddr)
-
-	config.RequireAuth = "" // An earlier attempt may have set it.
-	if !encrypted && isTCP && !server.IP.IsLoopback() {
-		config.RequireAuth = noPlainPassword
+// allowedAuth returns the value of require_auth for a connection. It is empty if every method is allowed.
+func allowedAuth(t capture.TLS, socket net.Conn) string {
+	if _, isEncrypted := socket.(*tls.Conn); isEncrypted || t.AllowsPlainPassword(socket.RemoteAddr()) {
+		return ""
 	}
-	return socket, nil
+	return noPlainPassword
 }
 
 // connect opens a session for queries, or one for the commands of replication.
