@@ -107,6 +107,7 @@ func TestOnlyAStrictTLSModeOutlivesItsURL(t *testing.T) {
 		"postgres://app@db/shop?sslmode=prefer":          false,
 		"postgres://app@db/shop?channel_binding=disable": false,
 		"mysql://app@db/shop?ssl-mode=DISABLED":          false,
+		"mysql://app@db/shop?ssl-mode=PREFERRED":         false,
 		"postgres://app@db/shop?sslmode=verify-full":     true,
 		"mysql://app@db/shop?ssl-mode=REQUIRED":          true,
 	} {
